@@ -70,7 +70,7 @@ func (t *Transaction) Commit() (err error) {
 	if len(t.writes) == 0 {
 		return t.checkGuards(ctx)
 	}
-	changed, err := t.commitIfUnchanged(ctx, t.writes, nil)
+	changed, err := t.commitIfUnchanged(ctx, nil)
 	if changed != "" {
 		return t.conflict(changed, nil)
 	}

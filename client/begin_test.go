@@ -339,16 +339,14 @@ func TestAViewHasNoLimitsOfACommit(t *testing.T) {
 		keys = append(keys, fmt.Sprint("k", i))
 		mustPut(t, c, keys[i+1], strings.Repeat("v", 1<<20-100))
 	}
-	for _, opts := range [][]client.ReadOption{nil, {client.ConsistentReads()}} {
-		runs := 0
-		err := c.View(t.Context(), func(tx *client.Tx) error {
-			runs++
-			_, err := tx.GetMany(keys...)
-			mustPut(t, c, "absent", "")
-			return err
-		}, opts...)
-		if err != nil || runs != 2-len(opts) {
-			t.Errorf("after %d runs: %v", runs, err)
-		}
+	runs := 0
+	err := c.View(t.Context(), func(tx *client.Tx) error {
+		runs++
+		_, err := tx.GetMany(keys...)
+		mustPut(t, c, "absent", "")
+		return err
+	})
+	if err != nil || runs != 1 {
+		t.Errorf("after %d runs: %v", runs, err)
 	}
 }

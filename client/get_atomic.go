@@ -53,9 +53,8 @@ type rounds struct {
 	session     *Session
 	replicas    replicas
 	explanation *Explanation // of the commits; it may be nil
-	// seen has the highest shard versions of its reads, if they are to be reconciled. Its slices never change.
-	seen       []versionRange
-	reconciles bool
+	// seen has the highest shard versions of its reads. Its slices never change.
+	seen []versionRange
 }
 
 // rereads is how often a snapshot is checked without locks.
@@ -168,9 +167,7 @@ func (r *rounds) read(ctx context.Context, known []Item) ([]Item, error) {
 		if items[i].NotModified {
 			items[i].Value, items[i].NotModified = known[i].Value, false
 		}
-		if r.reconciles {
-			r.saw(calls[i].arc(calls[i].answer), items[i].Served.ShardVersion)
-		}
+		r.saw(calls[i].arc(calls[i].answer), items[i].Served.ShardVersion)
 	}
 	return items, nil
 }
@@ -252,6 +249,14 @@ func unread(keys []string) []Item {
 		items[i].Key = key
 	}
 	return items
+}
+
+func byKey(items []Item) map[string]Item {
+	m := make(map[string]Item, len(items))
+	for _, it := range items {
+		m[it.Key] = it
+	}
+	return m
 }
 
 func valueBytes(items []Item) (n int) {

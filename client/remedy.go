@@ -36,12 +36,14 @@ const (
 // runFacts describe a run that has had a conflict, or is about to risk one.
 type runFacts struct {
 	conflicts int // of the call, including this one
+	cutShort  int // runs in a row, up to this one, that a conflict has ended before their commit
 	slowRuns  int // in a row, up to this one, that took longer than a hold
 	scanned   bool
-	commits   bool // the run has writes, and its function has succeeded
+	long      bool // it has had too many reads to start over often
 	large     bool // its keys or values exceed the size of a transaction
 
-	snapshots bool // the call is a View, and can have snapshots now
+	view      bool
+	snapshots bool // the call can have them now
 	starved   bool // the call, or one ahead of it in its client's queue, has long tried without a reservation
 	reserved  bool // the run has had a reservation, so other writers get their turn first
 }
@@ -49,14 +51,16 @@ type runFacts struct {
 // chooseRemedy returns the cheapest remedy that is likely to let the next run succeed.
 func chooseRemedy(run runFacts) remedy {
 	tooSlow := run.slowRuns >= slowRunsBeforeGivingUp // writers would wait in vain
+	// The other remedies protect only keys that a run has named. One that they have not helped may need hundreds more.
+	keepsEndingEarly := run.cutShort > 2 || run.cutShort > 1 && !run.scanned || run.cutShort > 0 && run.long
 	switch {
-	case run.snapshots && (run.scanned || run.large || run.conflicts > 1):
+	case run.snapshots && (keepsEndingEarly || run.view && (run.scanned || run.large)):
 		return remedySnapshots
 	case run.scanned && run.conflicts >= failuresBeforeHold && !tooSlow:
 		return remedyHold
 	case run.scanned, run.large:
 		return remedyPause
-	case !run.commits:
+	case run.cutShort > 0:
 		return remedyAtomicRead
 	case run.starved && !run.reserved && !tooSlow:
 		return remedyReservation

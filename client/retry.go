@@ -91,6 +91,7 @@ func (d *driver) handleResult(c *call) {
 		if by := try.answer.GetServedBy(); by <= kvv1.ServedBy_SERVED_BY_LEADER {
 			try.route.served(try.conn)
 		}
+		d.client.topology.noteVersions(c, try.answer)
 		d.finish(c, try.answer, nil)
 		return
 	}

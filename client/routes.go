@@ -19,6 +19,8 @@ type route struct {
 	// offset is that of the shard's time, if the shard had to tell it (see shardTime);
 	// else 0. All routes of a shard, one after the other, share it.
 	offset *atomic.Int64
+	// version is one that the shard has had for all slots of the record, or 0; see versions.go.
+	version atomic.Uint64
 }
 
 // leaderHint is a hint of a shard's leader, resolved to a connection; immutable. conn is
@@ -263,6 +265,7 @@ func (t *topology) installLocked(r *route) {
 	t.routes[r.record.Shard] = r
 	if old != nil {
 		r.offset = old.offset
+		t.noteVersion(r, old.record.Arc, old.version.Load())
 		r.leader.Store(t.resolveLocked(old.leader.Load()))
 		if n := old.recent.Load(); n != nil && slices.Contains(r.conns, n) {
 			r.recent.Store(n)

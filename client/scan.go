@@ -42,8 +42,6 @@ type scanConfig struct {
 	expiredBy      uint64 // the shard time by which it hides expired keys, unless that is the present
 	removesExpired bool   // see scan_expired.go
 	removed        string // the first of the keys that it has last had removed
-	// onNewView is called if a scan in a transaction reads from a view that has had no check. The scan continues.
-	onNewView func()
 }
 
 type scanOption func(c *scanConfig)

@@ -109,10 +109,6 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 		if err != errStartAgain {
 			continue
 		}
-		if s.onNewView != nil { // the loop may end before the busy keys, so it must not hold them
-			s.consistent = false
-			return s.try(read, nil)
-		}
 		s.report.Restarts++
 		if failures++; failures == 1 {
 			began = s.client.now()

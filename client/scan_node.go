@@ -235,13 +235,9 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 	if known := src.noteSnapshot(p); known {
 		return nil
 	}
-	if s.onNewView != nil && (!s.consistent || s.confirmed) {
-		s.onNewView()
-	} else {
-		s.noteView(served, p.GetCheck())
-		if p.GetOneMoment() && len(refused) == 0 {
-			s.unlocked = served
-		}
+	s.noteView(served, p.GetCheck())
+	if p.GetOneMoment() && len(refused) == 0 {
+		s.unlocked = served
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	}
 	if s.report == nil {
 		s.report = new(ScanReport)
-	} else if s.consistent && s.at.IsZero() && s.onNewView == nil && v != verbCount { // later pages need the token
+	} else if s.consistent && s.at.IsZero() && v != verbCount { // later pages need the token
 		s.keep = kvv1.Keep_KEEP_RANGE
 	}
 	*s.report = ScanReport{position: s.at}

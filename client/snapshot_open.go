@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/keyrange"
@@ -30,10 +29,6 @@ type moment struct {
 	token   Token
 	checked keyrange.Set       // ranges that are known to show it
 	window  []*kvv1.ArcVersion // with which other ranges are checked
-
-	// A View does not get a key from it that has expired by this time. metExpired says that it has met one.
-	expiredBy  time.Time
-	metExpired bool
 }
 
 // release does nothing for nil.

@@ -25,10 +25,10 @@ const (
 // Only reads through tx are protected, so read ranges with [Tx.Scan].
 //
 // Because fn may run several times, it should have no effects other than on tx and on variables
-// that each run overwrites. A run that is going to be repeated may see values that never existed
-// together, unless you pass [ConsistentReads]. If fn returns an error, nothing is written. Update returns
-// that error unchanged once it has confirmed that the reads were consistent, and does the same check if
-// fn writes nothing. For a transaction that runs only once, use [Client.Begin].
+// that each run overwrites. Every run sees only values that existed together. A read that would break this
+// returns [ErrConflict]. The function should then return, and is run again whatever it returns. Otherwise, if fn
+// returns an error, nothing is written, and Update returns that error unchanged. For a transaction that runs
+// only once, use [Client.Begin].
 //
 // The context's deadline, or else the client's timeout, bounds all runs together. If the time ends
 // after conflicts, the error also matches [ErrConflict]. If it matches [ErrInDoubt], the writes of
@@ -36,7 +36,7 @@ const (
 // message names the conflicts. On a contended key, Update sends no commit that is unlikely to finish in time.
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Update accepts
-// [WithGuard], [ConsistentReads], [WithSession], [Explain] and [WithoutRequestID].
+// [WithGuard], [WithSession], [Explain] and [WithoutRequestID].
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) (err error) {
 	ctx, t := c.trace(ctx, verbUpdate, 0)
 	defer t.end(nil, &err)
@@ -66,7 +66,7 @@ func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...Writ
 			err = u.applyRemedy(ctx)
 		}
 		if err != nil {
-			return u.explain(err, u.adviseIfSlow())
+			return u.explain(err, cmp.Or(u.adviseOnSnapshots(), u.adviseIfSlow()))
 		}
 	}
 }
@@ -81,9 +81,10 @@ type update struct {
 	ticket        *turns.Ticket
 }
 
-// try runs the function once. It returns the key of a conflict, the function's verdict on
-// consistent reads, or an error of the client's.
+// try runs the function once. It returns the key of a conflict, the function's error,
+// or an error of the client's.
 func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string, fnErr, err error) {
+	defer u.releaseMoment(ctx)
 	tx, err := u.beginRun(ctx, u.hold.granted || u.hasReservation())
 	if err != nil {
 		return "", nil, err
@@ -92,19 +93,23 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 	if err != nil {
 		return "", nil, err
 	}
-	facts := u.factsOf(tx, fnErr)
-	facts.starved = u.isStarved() || u.ticket.StarvedWithin(maxTimeBeforeReserving)
-	facts.reserved = u.reservation != 0
-	u.remedy = chooseRemedy(facts) // before the commit, which must ask for a reservation
-	if !facts.commits {
-		changed, err = tx.finishReading(ctx, fnErr, u.prepareCommit)
+	u.facts = u.factsOf(tx)
+	// A call that has needed snapshots would not get this far again without them.
+	u.facts.starved = u.isStarved() || u.ticket.StarvedWithin(maxTimeBeforeReserving) || tx.moment != nil
+	u.facts.reserved = u.reservation != 0
+	u.remedy = chooseRemedy(u.facts) // before the commit, which must ask for a reservation
+	if tx.changed != "" || fnErr != nil || len(tx.writes) == 0 {
+		changed, err = tx.finishReading(ctx, fnErr)
 		return changed, fnErr, err
+	}
+	if tx.moment != nil && tx.hasScanned() { // its scans have hidden expired keys without removing them (EV1)
+		return u.lastChanged, nil, nil
 	}
 	if err := u.admitCommit(ctx, tx); err != nil {
 		return "", nil, err
 	}
 	sent := u.client.now()
-	changed, err = tx.commitIfUnchanged(ctx, tx.writes, u.prepareCommit)
+	changed, err = tx.commitIfUnchanged(ctx, u.prepareCommit)
 	if err == nil {
 		now := u.client.now()
 		u.ticket.Note(turns.Times{Run: now - u.runBegan, Commit: now - sent})
@@ -134,7 +139,7 @@ func (u *update) prepareCommit(t *Txn) {
 			u.ticket.NoteStarved()
 		}
 	case u.remedy == remedyReservation:
-		run := cmp.Or(u.lastRun, u.ticket.Usual().Run)
+		run := max(u.lastRun, u.client.now()-u.runBegan) // the last one may have been cut short
 		u.reservation = 1 + u.client.random.below(math.MaxUint64)
 		t.reservation, t.reserveFor = u.reservation, min(2*run+reservationMargin, maxReservation)
 	}

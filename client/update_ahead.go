@@ -11,7 +11,7 @@ import (
 )
 
 // This file fetches the gets and scans of the last run at once, before a function runs again (ADR 0107).
-// The results are validated like any other reads.
+// The results are used only if they held at one moment, which then is that of the run.
 //
 // A hold lasts for a second, so a function that spends longer than that on round trips could never commit
 // on a busy range (RG5). TestRG5_ATransactionWithManySmallScansCommitsBesideWrites has one with 2,000 scans.
@@ -119,7 +119,7 @@ func (a *readAhead) takeScan(shape scanShape) *aheadScan {
 // of busy keys does not starve.
 func (tx *Tx) readAheadAtomically(ctx context.Context, last *Tx) error {
 	var keys []string
-	for _, selection := range last.selections() {
+	for _, selection := range selectionsOf(last) {
 		keys = append(keys, selection.from)
 	}
 	slices.Sort(keys)
@@ -128,7 +128,6 @@ func (tx *Tx) readAheadAtomically(ctx context.Context, last *Tx) error {
 	if err != nil {
 		return err
 	}
-	tx.latest = byKey(items)
 	tx.ahead = &readAhead{lasts: true, items: make(map[string]aheadItem, len(items))}
 	for _, item := range items {
 		tx.ahead.items[item.Key] = aheadItem{Item: item}
@@ -142,9 +141,6 @@ func (tx *Tx) readAheadAtomically(ctx context.Context, last *Tx) error {
 func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []string, protected bool) {
 	if len(steps) < 2 {
 		return
-	}
-	if tx.rounds.reconciles { // reading such a key would move the moment, and so discard all other results
-		contended = nil
 	}
 	a := &readAhead{client: tx.rounds.client, lasts: protected, items: make(map[string]aheadItem), scans: make(map[scanShape]*aheadScan)}
 	began := a.client.now()
@@ -170,7 +166,7 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 	ctx, cancel := context.WithTimeout(ctx, min(max(2*saves, minAheadWait), longest))
 	defer cancel()
 	items := a.fetch(ctx, tx.rounds, keys, scans)
-	discarded := tx.rounds.reconciles && !tx.reconcileAhead(ctx, a, items)
+	discarded := !tx.reconcileAhead(ctx, a, items)
 	a.fetched = a.client.now()
 	if len(keys)+len(scans) > 0 {
 		tx.aheadGain = began - a.fetched
@@ -271,7 +267,7 @@ func (tx *Tx) reconcileAhead(ctx context.Context, a *readAhead, items []Item) bo
 	for _, s := range a.scans {
 		read := scanOf(s.shape.keys, s.position)
 		if !s.complete {
-			read.passTo(s.items[len(s.items)-1].Key, s.shape.tree, s.shape.reverse)
+			read.keys = s.shape.tree.upTo(read.keys, s.items[len(s.items)-1].Key, s.shape.reverse)
 		}
 		scans = append(scans, read)
 		tx.rounds.sawPosition(s.position)

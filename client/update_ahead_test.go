@@ -71,9 +71,8 @@ func TestRG3_WhatWasFetchedAheadIsValidated(t *testing.T) {
 				if runs == 2 {
 					putOnes(t, c, written)
 				}
-				keys, _ := pairsOf(tx.Scan(client.Prefix("d/"), client.KeysOnly(), client.WithReport(new(client.ScanReport)))) // Update reports any error
-				pairs, _ := pairsOf(tx.Scan(client.Prefix("d/")))
-				seen = number(tx, "b") + min(len(keys), len(pairs))
+				pairs, _ := pairsOf(tx.Scan(client.Prefix("d/"))) // Update reports any error
+				seen = number(tx, "b") + len(pairs)
 				number(tx, "a")
 				if runs == 1 {
 					putOnes(t, c, "a")
@@ -238,6 +237,9 @@ func TestFetchingAheadNeverMakesATransactionTooLarge(t *testing.T) {
 					for i := 0; runs == 1 && i < added; i++ {
 						putOnes(t, c, fmt.Sprint(prefix(i/keysPerScan), i))
 					}
+					if tc.puts == 0 {
+						number(tx, prefix(0)+"0") // which ends the first run
+					}
 					for i := range tc.puts {
 						tx.Put(fmt.Sprint("out/", i), make([]byte, 950_000))
 					}
@@ -249,45 +251,6 @@ func TestFetchingAheadNeverMakesATransactionTooLarge(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A View fetches scans ahead only if the nodes keep no snapshots. It then confirms absent keys with a commit.
-func TestFetchingAheadNeverMakesAViewTooLarge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const scans, keysPerScan = 32, 9
-		server := kvtest.NewServer(t)
-		server.Delay(kvtest.Match{Kind: kvtest.Scan, Times: kvtest.Forever}, time.Millisecond)
-		c := server.Client(beforeSends(func(m any) {
-			if req, isScan := m.(*kvv1.NodeScanRequest); isScan {
-				req.Keep = kvv1.Keep_KEEP_UNSPECIFIED
-			}
-		}))
-		prefix := func(i int) string { return fmt.Sprintf("%04000d/", i) }
-		absent := make([]string, 960)
-		for i := range absent {
-			absent[i] = prefix(scans + i)
-		}
-		runs, seen := 0, 0
-		err := c.View(t.Context(), func(tx *client.Tx) error {
-			runs++
-			seen = 0
-			if _, err := tx.GetMany(absent...); err != nil {
-				return err
-			}
-			for i := range scans {
-				pairs, _ := pairsOf(tx.Scan(client.Prefix(prefix(i)))) // View reports any error
-				seen += len(pairs)
-			}
-			for i := 0; runs == 1 && i < scans*keysPerScan; i++ {
-				putOnes(t, c, fmt.Sprint(prefix(i/keysPerScan), i))
-			}
-			putOnes(t, c, "unrelated")
-			return nil
-		})
-		if err != nil || seen != scans*keysPerScan {
-			t.Errorf("run %d has seen %d keys: %v", runs, seen, err)
-		}
-	})
 }
 
 // Each function fits into a reservation, but not after a fetch whose results it cannot use.

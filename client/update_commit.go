@@ -10,14 +10,14 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file ends a run: it commits its writes, or confirms that its reads held at one moment.
+// This file ends a run: it commits its writes if its reads still hold.
 
 // commitIfUnchanged applies the writes if all reads still hold, and otherwise returns a key that
 // has changed. A key that was created and deleted since it was read as absent does no harm here:
 // all comparisons hold at one moment, and the function would read the same at that moment.
 // prepare, which may be nil, adds a hold or a reservation.
-func (tx *Tx) commitIfUnchanged(ctx context.Context, writes []Op, prepare func(*Txn)) (changed string, err error) {
-	t := tx.rounds.client.Txn().Then(writes...)
+func (tx *Tx) commitIfUnchanged(ctx context.Context, prepare func(*Txn)) (changed string, err error) {
+	t := tx.rounds.client.Txn().Then(tx.writes...)
 	type read struct {
 		slot shardmap.Slot
 		key  string
@@ -38,61 +38,16 @@ func (tx *Tx) commitIfUnchanged(ctx context.Context, writes []Op, prepare func(*
 	if prepare != nil {
 		prepare(t)
 	}
-	if len(writes) == 0 {
-		return tx.commitGuarded(ctx, t, nil) // the function's own error takes precedence over a guard
-	}
 	return tx.commitGuarded(ctx, t, tx.terms.guards)
 }
 
-// finishReading ends a run with nothing to commit. It returns a key that has changed, unless the reads held
-// at one moment. Its error is that of a guard only if the function has succeeded.
-func (tx *Tx) finishReading(ctx context.Context, fnErr error, prepare func(*Txn)) (changed string, err error) {
-	changed = tx.changed
-	if !tx.rounds.reconciles {
-		changed, err = tx.validate(ctx, prepare)
-		if changed == "" && err == nil {
-			changed, err = tx.findLostLock(ctx)
-		}
-	}
-	if changed == "" && fnErr == nil && err == nil {
+// finishReading ends a run with nothing to commit, and returns the key of the conflict that has ended its reads,
+// if any. The guards are checked only if the function has succeeded.
+func (tx *Tx) finishReading(ctx context.Context, fnErr error) (changed string, err error) {
+	if tx.changed == "" && fnErr == nil {
 		err = tx.checkGuards(ctx)
 	}
-	return changed, err
-}
-
-// validate returns a key that has changed since the run read it. It locks only if reading again cannot tell.
-func (tx *Tx) validate(ctx context.Context, prepare func(*Txn)) (changed string, err error) {
-	all, scans := tx.readItems(), tx.scannedRanges()
-	switch {
-	case tx.moment != nil:
-		return tx.checkOnMoment(ctx, selectionsOf(all, scans))
-	case tx.checksFirstScan && len(tx.scans) == 1 && len(tx.reads) == 0:
-		return "", nil
-	case tx.exceedsCommit():
-		return tx.rounds.findChanged(ctx, all, scans)
-	}
-	if changed, err := tx.rounds.findChangedRange(ctx, scans, nil); changed != "" || err != nil {
-		return changed, err
-	}
-	if tx.hasScanned() {
-		tx.latest = nil // all its keys must outlast its scans
-	}
-	var earlier []Item
-	for _, item := range all {
-		if _, ok := tx.latest[item.Key]; !ok {
-			earlier = append(earlier, item)
-		}
-	}
-	if tx.rounds.mayLock(all) {
-		again, err := tx.rounds.read(ctx, earlier)
-		if err != nil || slices.EqualFunc(earlier, again, unchanged) {
-			return "", err
-		}
-		if changed := firstChanged(earlier, again); changed != "" {
-			return changed, nil
-		}
-	}
-	return tx.commitIfUnchanged(ctx, nil, prepare)
+	return tx.changed, err
 }
 
 // exceedsCommit reports whether a View may have read more than a transaction can compare.
@@ -146,14 +101,4 @@ func firstChanged(before, after []Item) string {
 		}
 	}
 	return ""
-}
-
-func selectionsOf(items []Item, scans []txScan) (all []Keys) {
-	for _, s := range scans {
-		all = append(all, s.keys)
-	}
-	for _, item := range items {
-		all = append(all, Key(item.Key))
-	}
-	return all
 }

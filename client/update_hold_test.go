@@ -31,6 +31,8 @@ func TestRG5_AHoldExpectsTheWritesOfTheLastRunThatHadAny(t *testing.T) {
 		}
 		if runs == 1 {
 			tx.Put("out", nil)
+		} else {
+			number(tx, "d/1") // which ends the second run
 		}
 		return err
 	})
@@ -88,7 +90,7 @@ func TestAHoldNamesAScanThatWasFetchedAheadOnceIfItsRestFails(t *testing.T) {
 			}
 			tx.Put("out", nil)
 			return nil
-		}, client.ConsistentReads())
+		})
 		if !slices.Equal(held, []string{"d/", "quota"}) || err != nil {
 			t.Errorf("the held ranges begin at %q: %v", held, err)
 		}

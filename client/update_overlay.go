@@ -134,8 +134,9 @@ func (o *overlay) receive() error {
 		if !o.position.IsZero() {
 			return nil
 		}
-		o.position = cmp.Or(s.trial, s).position
-		err := o.tx.reconcileScan(s.keys, o.position)
+		checked := cmp.Or(s.trial, s) // whose keys may end at the limit
+		o.position = checked.position
+		err := o.tx.reconcileScan(checked.keys, o.position)
 		o.tx.steps[o.step].took += s.client.now() - began
 		o.moves = o.tx.moves
 		return err
@@ -191,7 +192,7 @@ func (o *overlay) emitOwn() error {
 // pass extends the run's reads up to an entry.
 func (o *overlay) pass(entry string) {
 	o.last, o.read.since = entry, o.position
-	o.read.passTo(entry, o.scan.tree, o.scan.reverse)
+	o.read.keys = o.scan.tree.upTo(o.read.selected, entry, o.scan.reverse)
 }
 
 // emit gives the loop an entry that has been passed, unless the run has deleted it.

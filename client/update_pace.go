@@ -49,11 +49,14 @@ func (u *update) hasReservation() bool { return u.reservation != 0 }
 
 // applyRemedy comes before a run that follows a conflict.
 func (u *update) applyRemedy(ctx context.Context) error {
+	if err := u.trySnapshots(ctx); err != nil || u.moment != nil {
+		return err
+	}
 	switch {
-	case u.hasReservation():
+	case u.hasReservation() && u.cutShort == 0:
 		return nil
 	case u.remedy == remedyHold:
-		return u.awaitHold(ctx, u.last.selections())
+		return u.awaitHold(ctx, u.expectedReads())
 	}
 	u.hold.release()
 	return u.pause(ctx)

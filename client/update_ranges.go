@@ -79,28 +79,30 @@ func scanOf(keys Keys, since Token) txScan {
 	return txScan{rangeRead: rangeRead{keys, since}, selected: keys}
 }
 
-// selections returns all that the run has read or tried to read, with the whole range of each scan, since
+// selectionsOf returns all that some runs have read or tried to read, with the whole range of each scan, since
 // the next run may read further.
-func (tx *Tx) selections() (all []Keys) {
+func selectionsOf(runs ...*Tx) (all []Keys) {
 	seen := make(map[Keys]bool)
 	add := func(keys Keys) {
 		if !seen[keys] {
 			all, seen[keys] = append(all, keys), true
 		}
 	}
-	for _, s := range tx.scans {
-		switch {
-		case s.first != nil: // its first part has the whole range
-			seen[s.selected] = true
-		case !s.since.IsZero():
-			add(s.selected)
+	for _, tx := range slices.Compact(runs) {
+		for _, s := range tx.scans {
+			switch {
+			case s.first != nil: // its first part has the whole range
+				seen[s.selected] = true
+			case !s.since.IsZero():
+				add(s.selected)
+			}
 		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(tx.reads)) {
-		add(Key(key))
-	}
-	for _, keys := range tx.refused {
-		add(keys)
+		for _, key := range slices.Sorted(maps.Keys(tx.reads)) {
+			add(Key(key))
+		}
+		for _, keys := range tx.refused {
+			add(keys)
+		}
 	}
 	return all
 }

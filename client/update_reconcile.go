@@ -20,18 +20,18 @@ type TxOption interface {
 	WriteOption
 }
 
-// ConsistentReads makes every run of [Client.Update] or [Client.View] see only values that existed
-// together, like a [Transaction]. A read that would break this returns [ErrConflict]. The function should
-// then return, and is run again. Use it if the function could panic, loop or act on inconsistent values.
-//
-// A read can cost up to three more round trips.
+// ConsistentReads states the default: every run of [Client.Update] or [Client.View] sees only values that
+// existed together.
 func ConsistentReads() TxOption {
 	return paramOption(func(p *params) { p.used |= optConsistentReads })
 }
 
 // reconciler is what a Tx knows about the moment of its reads.
 type reconciler struct {
-	floor Token // shard versions from before the moment
+	// These have shard versions from before the moment. Only the call's own are recent enough to search the
+	// history from them.
+	known Token // that the client had seen when the run began
+	floor Token // that the call has seen
 	moves int   // of the moment
 
 	changed string // the key of the conflict that has ended the reads, or ""
@@ -54,9 +54,11 @@ func (r *rounds) sawPosition(position Token) {
 
 func (r *rounds) versionsSeen() Token { return Token{exact: true, ranges: r.seen} }
 
-// readReconciled reads keys that the run has not read yet.
-func (tx *Tx) readReconciled(ctx context.Context, keys []string) ([]Item, error) {
-	selections := selectionsOf(unread(keys), nil)
+// read reads keys that the run has not read yet.
+func (tx *Tx) read(keys []string) ([]Item, error) {
+	ctx, cancel := tx.rounds.client.withTimeout(tx.ctx)
+	defer cancel()
+	selections := singleKeys(keys)
 	if tx.moment != nil {
 		return tx.readMomentReconciled(ctx, keys, selections)
 	}
@@ -85,13 +87,21 @@ func (tx *Tx) readReconciled(ctx context.Context, keys []string) ([]Item, error)
 	return items, err
 }
 
-// readMomentReconciled cannot continue on the current data, as other runs on snapshots do.
+func singleKeys(keys []string) []Keys {
+	all := make([]Keys, len(keys))
+	for i, key := range keys {
+		all[i] = Key(key)
+	}
+	return all
+}
+
+// readMomentReconciled has a conflict if the snapshots fail, because the current data shows another moment.
 func (tx *Tx) readMomentReconciled(ctx context.Context, keys []string, selections []Keys) ([]Item, error) {
 	items, err := tx.readMoment(ctx, keys)
 	if err == nil {
 		return items, tx.admitOnMoment(ctx, selections)
 	}
-	// This removes an expired key, and reports any lasting error.
+	// This reports any lasting error.
 	if _, err := tx.rounds.read(ctx, unread(keys)); err != nil {
 		return nil, err
 	}
@@ -120,7 +130,7 @@ func (tx *Tx) momentHasSlots(keys Keys) bool {
 
 // reconcileScan follows the check of a consistent scan, before anything of it is returned.
 func (tx *Tx) reconcileScan(keys Keys, position Token) error {
-	if !tx.rounds.reconciles || tx.moment != nil {
+	if tx.moment != nil || isSamePosition(position, tx.known) || isSamePosition(position, tx.floor) {
 		return nil
 	}
 	if quiet, err := tx.areQuietRanges(tx.ctx, []Keys{keys}); quiet || err != nil {
@@ -130,10 +140,20 @@ func (tx *Tx) reconcileScan(keys Keys, position Token) error {
 	return tx.moveMoment(tx.ctx, tx.rounds.versionsSeen(), nil, []Keys{keys})
 }
 
+// isSamePosition reports whether no shard of a scan has had a write since the earlier versions.
+func isSamePosition(position, earlier Token) bool {
+	for slots, version := range position.Versions() {
+		if r, _ := findRange(earlier.ranges, slots.From); r.to < slots.To || r.version != version {
+			return false
+		}
+	}
+	return true
+}
+
 // scanError turns the loss of a scan's snapshot into a conflict, since its keys have changed too.
 func (tx *Tx) scanError(err error, read *txScan) error {
 	lost := errors.Is(err, ErrChanged) || errors.Is(err, ErrCompacted) || errors.Is(err, ErrSnapshotGone)
-	if lost && tx.rounds.reconciles {
+	if lost {
 		conflict := tx.conflict(read.name(), []Keys{read.selected})
 		conflict.Err = fmt.Errorf("%w; its scan could not continue: %v", conflict.Err, err)
 		return conflict
@@ -147,9 +167,10 @@ func (tx *Tx) areQuiet(ctx context.Context, items []Item) (bool, error) {
 	for _, item := range items {
 		floor := tx.floor.at(slotOf(item.Key))
 		switch {
-		case floor == 0, item.Version > floor:
+		case isUnwrittenSince(item, floor), isUnwrittenSince(item, tx.known.at(slotOf(item.Key))):
+		case floor == 0, item.Version != 0:
 			return false, nil
-		case item.Version == 0 && item.Served.ShardVersion != floor: // it may have been deleted since
+		default: // it may have been deleted since
 			absent = append(absent, Key(item.Key))
 		}
 	}

@@ -1,9 +1,12 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,7 +70,7 @@ func TestRG9_TheKeysOfOneGetManyShowOneMoment(t *testing.T) {
 				mustPut(t, w.c, fmt.Sprint("large", i), strings.Repeat("v", 1<<20-100))
 			}
 			w.writeDuringGet("b")
-			if err := w.c.View(t.Context(), func(tx *client.Tx) error { return w.read(tx, keys) }, client.ConsistentReads()); err != nil {
+			if err := w.c.View(t.Context(), func(tx *client.Tx) error { return w.read(tx, keys) }); err != nil {
 				t.Error(err)
 			}
 		})
@@ -79,6 +82,7 @@ func TestRG9_AWriteDuringAValidationFollowsTheMoment(t *testing.T) {
 		putOnes(t, w.c, "first")
 		tx := begin(t, w.c)
 		number(tx.Tx, "first")
+		w.write()
 		w.writeDuringGet("first") // which the get of a validates
 		if err := w.read(tx.Tx, "a", "b"); !errors.Is(err, client.ErrConflict) {
 			t.Errorf("got %v, want a conflict", err)
@@ -115,7 +119,7 @@ func TestRG9_WhatWasFetchedAheadShowsTheMomentOfItsRun(t *testing.T) {
 				}
 				putOnes(t, w.c, "z")
 				return nil
-			}, client.ConsistentReads())
+			})
 			if err != nil || runs < 2 {
 				t.Errorf("%+v: after %d runs: %v", c, runs, err)
 			}
@@ -147,9 +151,121 @@ func TestRG9_AViewMayScanBeyondTheShardsOfItsSnapshots(t *testing.T) {
 			putOnes(t, c, "{t}/key", "a", "b")
 			_, getErr := tx.Get("{t}/key")
 			return errors.Join(countErr, getErr)
-		}, client.ConsistentReads())
+		})
 		if err != nil || seen != 3 {
 			t.Errorf("%s: run %d has seen %d keys: %v", name, runs, seen, err)
 		}
+	}
+}
+
+func TestRG9_AFunctionRunsAgainWhateverItMakesOfAConflict(t *testing.T) {
+	for name, react := range map[string]func([]client.GetResult, error) error{
+		"ignores":  func([]client.GetResult, error) error { return nil },
+		"replaces": func(_ []client.GetResult, err error) error { return fmt.Errorf("no twin: %v", err) },
+		"panics":   func(results []client.GetResult, _ error) error { return results[0].Err },
+	} {
+		withTwins(t, func(t *testing.T, w twins) {
+			for _, call := range []func(func(*client.Tx) error) error{
+				func(fn func(*client.Tx) error) error { return w.c.Update(t.Context(), fn) },
+				func(fn func(*client.Tx) error) error { return w.c.View(t.Context(), fn) },
+			} {
+				runs := 0
+				err := call(func(tx *client.Tx) error {
+					runs++
+					number(tx, "a")
+					if runs == 1 {
+						w.write()
+					}
+					if results, err := tx.GetMany("b"); err != nil {
+						return react(results, err)
+					}
+					return w.read(tx, "a b")
+				})
+				if err != nil || runs != 2 {
+					t.Errorf("a function that %s: after %d runs: %v", name, runs, err)
+				}
+			}
+		})
+	}
+}
+
+func TestAPanicWithoutAConflictReachesTheCaller(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("Update has returned")
+		}
+	}()
+	_ = kvtest.NewServer(t).Client().Update(t.Context(), func(*client.Tx) error { panic("a bug") })
+}
+
+func accounts(n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, fmt.Sprintf("account/%03d", i))
+	}
+	return keys
+}
+
+func TestRG9_QuietKeysAreReadOnce(t *testing.T) {
+	c, keys := kvtest.NewServer(t, kvtest.WithShards(6)).Client(), accounts(20)
+	putOnes(t, c, keys...)
+	for range 2 { // the second call knows the versions of the first one's commit
+		before := c.Stats().Operations
+		err := c.Update(t.Context(), func(tx *client.Tx) error {
+			for _, key := range keys {
+				add(tx, key, 1)
+			}
+			return nil
+		})
+		if sent := c.Stats().Operations - before; err != nil || sent != 21 {
+			t.Errorf("20 gets and a commit took %d operations: %v", sent, err)
+		}
+	}
+}
+
+func TestRG9_AFunctionThatGetsManyBusyKeysFinishes(t *testing.T) {
+	for _, name := range []string{"Update", "Update without writes", "View"} {
+		synctest.Test(t, func(t *testing.T) {
+			server, keys := kvtest.NewServer(t, kvtest.WithShards(3)), accounts(200)
+			c, writer := server.Client(), server.Client()
+			putOnes(t, c, keys...)
+			ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
+			var writing sync.WaitGroup
+			defer writing.Wait()
+			defer stop()
+			writing.Go(func() {
+				for i := 0; ctx.Err() == nil; i++ {
+					_, _ = writer.Txn().Then(client.OpAdd(keys[i*7%200], 1), client.OpAdd(keys[(i*13+1)%200], -1)).Commit(ctx, client.CrossSlot())
+					time.Sleep(time.Millisecond)
+				}
+			})
+			sum := func(tx *client.Tx) error {
+				total := 0
+				for _, key := range keys {
+					time.Sleep(2 * time.Millisecond)
+					item, err := tx.Get(key)
+					if err != nil {
+						return err
+					}
+					n, _ := strconv.Atoi(string(item.Value))
+					total += n
+				}
+				if total != len(keys) {
+					t.Errorf("%s has seen a sum of %d", name, total)
+				}
+				if name == "Update" {
+					tx.Put("sum", nil)
+				}
+				return nil
+			}
+			var err error
+			if name == "View" {
+				err = c.View(ctx, sum)
+			} else {
+				err = c.Update(ctx, sum)
+			}
+			if err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/keyrange"
 )
 
 // This file has what Update, View and Begin share around their runs.
@@ -51,11 +52,7 @@ func (call *txCall) init(ctx context.Context, c *Client, v verb, t *trace, opts 
 	slices.SortFunc(call.locks, func(a, b Compare) int { return cmp.Compare(a.key, b.key) })
 	call.rounds = rounds{client: c, verb: v, trace: t, session: asked.session, explanation: asked.explanation}
 	call.identity, call.began = asked.identity, c.now()
-	call.reconciles = v == verbBegin || asked.used&optConsistentReads != 0
-	if call.reconciles {
-		return c.awaitMap(ctx, v)
-	}
-	return nil
+	return c.awaitMap(ctx, v)
 }
 
 func (call *txCall) report(runs int, conflict string) {
@@ -73,6 +70,8 @@ type runner struct {
 	runs     int
 	runBegan instant
 	last     *Tx // the last run
+	furthest *Tx // the same, unless a conflict has ended that before it had read as much as an earlier one
+	cutShort int // runs in a row whose reads a conflict has ended
 	slowRuns int // in a row, whose function took longer than a hold
 	// writes are those of the last run that had any, since a run that fails early says nothing about the next.
 	writes []Op
@@ -83,7 +82,9 @@ type runner struct {
 	contended   []string      // the keys of all conflicts
 	crowdedOut  bool          // its turn has not come in time
 
-	remedy        remedy // for the next run
+	runSnapshots
+	facts         runFacts // of the last run
+	remedy        remedy   // for the next run
 	hold          holding
 	noReadAhead   bool // fetching ahead has made a run too large
 	fetchedInVain bool // a fetch has taken longer than it saved, and no later run has been slow
@@ -108,22 +109,31 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 	}
 	r.runBegan = r.client.now()
 	tx := newTx(ctx, &r.txCall)
+	tx.moment = r.moment
 	switch {
-	case r.last == nil, r.remedy == remedySnapshots:
+	case r.last == nil, r.moment != nil:
 	case r.remedy == remedyAtomicRead:
 		if err := tx.readAheadAtomically(ctx, r.last); err != nil {
 			return nil, err
 		}
 	case !r.noReadAhead && !r.fetchedInVain:
-		tx.readAhead(ctx, r.last.steps, r.contended, protected)
+		tx.readAhead(ctx, r.furthest.steps, r.contended, protected)
 	}
 	r.runs++
 	return tx, nil
 }
 
-// endRun takes the function's result. It returns that as it must be validated, or an error that ends the call.
+// endRun takes the function's result. It returns that as the caller should get it, or an error of the client's.
 func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
 	r.last = tx
+	if tx.changed == "" || r.furthest == nil || len(tx.steps) >= len(r.furthest.steps) {
+		r.furthest = tx
+	}
+	if tx.changed != "" {
+		r.cutShort++
+	} else {
+		r.cutShort = 0
+	}
 	if len(tx.writes) > 0 {
 		r.writes = tx.writes
 	}
@@ -137,33 +147,41 @@ func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
 	if tx.aheadGain < 0 {
 		r.fetchedInVain = true
 	}
-	if !tx.hasScanned() {
+	if !r.hasScanned() {
 		r.hold.release()
 	}
 	switch {
 	case tx.err == nil:
 		return result, nil
-	case tx.changed == "" && !mayFollowFromReads(tx.err):
+	case tx.changed == "" && !isFunctionsFault(tx.err):
 		return nil, tx.err
 	case errors.Is(result, tx.err):
 		return result, nil
 	}
-	return tx.err, nil // it is validated like any verdict: a bad key may come from inconsistent reads
+	return tx.err, nil
 }
 
-// mayFollowFromReads reports whether a run with consistent reads might not have had the error.
-func mayFollowFromReads(err error) bool {
+// isFunctionsFault reports whether an error is about what the function has asked for, so that it may wrap it.
+func isFunctionsFault(err error) bool {
 	return errors.Is(err, ErrInvalid) || errors.Is(err, ErrDenied) || errors.Is(err, ErrNotANumber) || errors.Is(err, ErrOverflow)
 }
 
+func (r *runner) hasScanned() bool { return r.last.hasScanned() || r.furthest.hasScanned() }
+
+// expectedReads returns what the next run will probably read.
+func (r *runner) expectedReads() []Keys { return selectionsOf(r.last, r.furthest) }
+
 // factsOf describes a run whose conflict has not been counted yet.
-func (r *runner) factsOf(tx *Tx, fnErr error) runFacts {
+func (r *runner) factsOf(tx *Tx) runFacts {
 	return runFacts{
 		conflicts: r.conflicts + 1,
+		cutShort:  r.cutShort,
 		slowRuns:  r.slowRuns,
-		scanned:   tx.hasScanned(),
-		commits:   fnErr == nil && len(tx.writes) > 0,
+		scanned:   r.hasScanned(),
+		long:      len(tx.steps) > keyrange.FewRanges,
 		large:     tx.exceedsCommit(),
+		view:      r.verb == verbView,
+		snapshots: r.client.now() >= r.retryAt,
 	}
 }
 

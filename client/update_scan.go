@@ -6,7 +6,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
@@ -18,26 +17,12 @@ type txScan struct {
 	ahead    bool    // it was fetched before the run
 }
 
-// passTo sets the part that has been seen, which ends with an entry of the scan.
-func (s *txScan) passTo(entry string, tree hierarchy, reverse bool) {
-	s.keys = s.selected
-	child, isPrefix := tree.child(entry)
-	switch {
-	case reverse:
-		s.keys.from = max(s.keys.from, entry)
-	case !isPrefix:
-		s.keys.to = entry + "\x00"
-	case database.PrefixEnd(child) != "":
-		s.keys = s.keys.before(database.PrefixEnd(child))
-	}
-}
-
 // Scan reads a range as part of the transaction. If any key is created, changed or deleted in the part
 // that the loop has passed, that is a conflict. A [Limit] or a break thus lowers the chance of a
 // conflict. A scan through the [Client] has no such protection.
 //
-// Scan includes the writes that the run has made before the loop starts, without versions. It sees an
-// expired key until that is removed. It accepts [Limit], [Reverse], [StartAfter], [KeysOnly] and
+// Scan includes the writes that the run has made before the loop starts, without versions. It accepts
+// [Limit], [Reverse], [StartAfter], [KeysOnly] and
 // [AnyType]. Scans count toward the size of the transaction.
 //
 // After two conflicts, the writers of all that the function has read wait for its next run, but at most
@@ -154,28 +139,17 @@ func (tx *Tx) newScan(v verb, keys Keys, opts []ScanOption) (s *scan, mayBeAhead
 
 func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 	if c.consistent {
-		c.reject("Consistent and At cannot be used in a transaction, which checks its ranges itself")
+		c.reject("At cannot be used in a transaction, which checks its ranges itself")
 	}
 	if tx.rounds.session != nil {
 		c.setSession(tx.rounds.session)
 	}
-	if tx.rounds.verb == verbView {
+	if tx.rounds.verb != verbBegin {
 		c.maxSilence = tx.silenceTimeout()
 	}
-	c.forCheck = true
-	switch {
-	case tx.rounds.reconciles && tx.moment != nil && tx.momentHasSlots(keys): // addScan refuses other keys
+	c.forCheck, c.consistent = true, true
+	if tx.moment != nil && tx.momentHasSlots(keys) { // addScan refuses other keys
 		c.readFrom(tx.moment.token)
-	case tx.rounds.reconciles:
-		c.consistent = true
-	default:
-		// A check at the start would cover the keys beyond a limit too.
-		tx.checksFirstScan = tx.checksFirstScan && len(tx.scans)+len(tx.reads) == 0 && c.limit == 0
-		c.consistent = tx.checksFirstScan
-		c.onNewView = func() { tx.moment, tx.checksFirstScan = nil, false }
-		if tx.moment != nil {
-			c.at = tx.moment.token
-		}
 	}
 }
 
@@ -188,7 +162,7 @@ func (tx *Tx) addScan(keys Keys, first *txScan) (*txScan, error) {
 	}
 	read := &txScan{selected: keys, first: first}
 	tx.scans = append(tx.scans, read)
-	if tx.rounds.reconciles && tx.moment != nil {
+	if tx.moment != nil {
 		return read, tx.admitOnMoment(tx.ctx, []Keys{keys})
 	}
 	return read, nil

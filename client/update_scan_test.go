@@ -103,7 +103,7 @@ func TestRG3_OnlyThePartThatWasReadConflicts(t *testing.T) {
 				tx.Put("out", nil)
 				return result
 			})
-			if err != result || runs != tc.runs {
+			if err != result || result == nil && runs != tc.runs || result != nil && runs != 1 {
 				t.Errorf("%+v: %d runs ended with %v, want %v", tc, runs, err, result)
 			}
 		}

@@ -97,7 +97,7 @@ func TestUpdateReturnsOnlyAnErrorThatRestsOnConsistentReads(t *testing.T) {
 	})
 }
 
-// The second run gets x and y from a snapshot, and z later.
+// The second run gets x and y from an atomic read, and z later. The snapshots of the third lack the shard of y.
 func TestUpdateValidatesASnapshotAgainstLaterReads(t *testing.T) {
 	onStage(t, func(t *testing.T, s *stage) {
 		var seen [3]int
@@ -114,7 +114,7 @@ func TestUpdateValidatesASnapshotAgainstLaterReads(t *testing.T) {
 			seen[2] = number(tx, z)
 			seen[1] = number(tx, y)
 		})
-		if seen != [3]int{2, 2, 2} || runs != 3 {
+		if seen != [3]int{2, 2, 2} || runs != 4 {
 			t.Errorf("saw %v after %d runs", seen, runs)
 		}
 	})

@@ -13,6 +13,9 @@ import (
 // [Transaction]. It remembers what it reads and buffers what it writes. After a read has failed with an
 // error other than [ErrNotFound], or a write was invalid, it cannot commit, even if the error is ignored.
 //
+// Its reads return only values that existed together. A read that would break this returns [ErrConflict], as do
+// all later ones.
+//
 // A Tx is not safe for concurrent use. Its methods panic after the function has returned.
 type Tx struct {
 	ctx    context.Context
@@ -21,10 +24,7 @@ type Tx struct {
 
 	reads     map[string]Item
 	readBytes int
-	// latest has keys that were fetched at one moment, after all other reads. The reads are
-	// consistent if the others have not changed since.
-	latest map[string]Item
-	scans  []*txScan
+	scans     []*txScan
 	// scanParts and scanBytes are what the distinct ones add to the size of the transaction.
 	scanParts, scanBytes int
 	measured             map[Keys]bool
@@ -33,11 +33,8 @@ type Tx struct {
 	steps []readStep // from which the next run learns what to fetch
 	// aheadGain is the time that the results of ahead have saved, less the time that fetching them took.
 	aheadGain time.Duration
-	// moment has served all reads so far, or is nil.
-	moment *moment
-	// checksFirstScan says that the first scan, if there was one, has shown one moment by itself.
-	checksFirstScan bool
-	reconciler      // if rounds.reconciles
+	moment    *moment // the snapshots that the run reads, or nil
+	reconciler
 
 	writes  []Op           // the last one of each key
 	written map[string]int // index into writes
@@ -47,19 +44,20 @@ type Tx struct {
 }
 
 func newTx(ctx context.Context, call *txCall) *Tx {
-	return &Tx{ctx: ctx, rounds: &call.rounds, terms: &call.txTerms, reads: make(map[string]Item), written: make(map[string]int)}
+	tx := &Tx{ctx: ctx, rounds: &call.rounds, terms: &call.txTerms, reads: make(map[string]Item), written: make(map[string]int)}
+	tx.known = call.client.topology.knownVersions()
+	return tx
 }
 
-func byKey(items []Item) map[string]Item {
-	m := make(map[string]Item, len(items))
-	for _, it := range items {
-		m[it.Key] = it
-	}
-	return m
-}
-
+// run calls the function. One that ignores the error of a read may panic over the missing result, which does
+// no harm if the run is repeated anyway.
 func (tx *Tx) run(fn func(tx *Tx) error) error {
-	defer func() { tx.ended = true }()
+	defer func() {
+		tx.ended = true
+		if tx.changed != "" {
+			_ = recover()
+		}
+	}()
 	return fn(tx)
 }
 
@@ -116,7 +114,7 @@ func (tx *Tx) fetch(keys []string) error {
 			missing = append(missing, key)
 		}
 	}
-	if len(missing) > 0 && tx.rounds.reconciles { // the other keys may not fit the moment of this read
+	if len(missing) > 0 { // the other keys may not fit the moment of this read
 		items, missing = nil, step.keys
 	}
 	if len(missing) == 0 {
@@ -133,10 +131,7 @@ func (tx *Tx) fetch(keys []string) error {
 			return err
 		}
 		step.took = tx.rounds.client.now() - began
-		items, tx.latest = append(items, fetched...), nil
-		if len(fetched) == 1 && tx.moment == nil {
-			tx.latest = byKey(fetched)
-		}
+		items = fetched
 	}
 	if len(step.keys) > 0 {
 		tx.steps = append(tx.steps, step)
@@ -159,23 +154,6 @@ func (tx *Tx) fetch(keys []string) error {
 		}
 	}
 	return nil
-}
-
-// read fetches keys from the run's snapshots if it has any. If that fails, the run continues on the current
-// data, whose read also reports any lasting error.
-func (tx *Tx) read(keys []string) ([]Item, error) {
-	ctx, cancel := tx.rounds.client.withTimeout(tx.ctx)
-	defer cancel()
-	if tx.rounds.reconciles {
-		return tx.readReconciled(ctx, keys)
-	}
-	if tx.moment != nil {
-		if items, err := tx.readMoment(ctx, keys); err == nil {
-			return items, nil
-		}
-		tx.moment = nil
-	}
-	return tx.rounds.read(ctx, unread(keys))
 }
 
 // Put writes a key when the transaction commits. It copies the value, and accepts [WithTTL] and

@@ -139,7 +139,7 @@ func transfer(ctx context.Context, c *client.Client, from, to string, amount int
 		}
 		tx.Put(to, []byte(strconv.Itoa(target+amount)))
 		return nil
-	}, client.ConsistentReads())
+	})
 }
 
 func readBalance(tx *client.Tx, key string) (int, error) {

@@ -79,33 +79,31 @@ func TestTX15_RenewalsDoNotDefeatATransactionThatReadsTheLock(t *testing.T) {
 		{write: true, runs: 1},
 		{runs: 1},
 		{result: refusal, runs: 1, want: refusal},
-		{lose: true, write: true, runs: 1, want: client.ErrConditionFailed},
-		{lose: true, result: refusal, runs: 2, want: refusal}, // the first run has seen a lock that is gone
+		{lose: true, write: true, runs: 2, want: client.ErrConditionFailed}, // the first run has seen a lock that is gone
+		{lose: true, result: refusal, runs: 2, want: refusal},
 	} {
-		for _, opts := range [][]client.WriteOption{nil, {client.ConsistentReads()}} {
-			synctest.Test(t, func(t *testing.T) {
-				ctx, kv := t.Context(), kvtest.NewServer(t).Client()
-				l, runs := acquire(t, kv, WithTTL(3*time.Second)), 0
-				defer l.Unlock(ctx)
-				err := kv.Update(ctx, func(tx *client.Tx) error {
-					runs++
-					_, countErr := tx.Count(client.All())
-					_, getErr := tx.GetMany(key)
-					time.Sleep(2 * time.Second)
-					if c.lose && runs == 1 {
-						_, _ = kv.Delete(ctx, key) // the expected result shows any failure
-					}
-					_, lastErr := tx.GetMany(key+"/renewed-since", "last")
-					if c.write {
-						tx.Put("data", nil)
-					}
-					return errors.Join(countErr, getErr, lastErr, c.result)
-				}, append(opts, client.WithGuard(l.Guard()))...)
-				if !errors.Is(err, c.want) || runs != c.runs && (opts == nil || !c.lose) {
-					t.Errorf("%+v with %d options: %v after %d runs", c, len(opts), err, runs)
+		synctest.Test(t, func(t *testing.T) {
+			ctx, kv := t.Context(), kvtest.NewServer(t).Client()
+			l, runs := acquire(t, kv, WithTTL(3*time.Second)), 0
+			defer l.Unlock(ctx)
+			err := kv.Update(ctx, func(tx *client.Tx) error {
+				runs++
+				_, countErr := tx.Count(client.All())
+				_, getErr := tx.GetMany(key)
+				time.Sleep(2 * time.Second)
+				if c.lose && runs == 1 {
+					_, _ = kv.Delete(ctx, key) // the expected result shows any failure
 				}
-			})
-		}
+				_, lastErr := tx.GetMany(key+"/renewed-since", "last")
+				if c.write {
+					tx.Put("data", nil)
+				}
+				return errors.Join(countErr, getErr, lastErr, c.result)
+			}, client.WithGuard(l.Guard()))
+			if !errors.Is(err, c.want) || runs != c.runs {
+				t.Errorf("%+v: %v after %d runs", c, err, runs)
+			}
+		})
 	}
 }
 

@@ -24,11 +24,11 @@ var caches = []Mutant{
 	},
 	{
 		Name: "update-skips-validation",
-		Bug:  "An Update whose function fails or writes nothing returns what it concluded from reads that never held together.",
+		Bug:  "An Update whose function fails or writes nothing is not run again after a conflict has ended its reads.",
 		Edits: []Edit{{
 			File: "client/update_commit.go",
-			Old:  "if _, ok := tx.latest[item.Key]; !ok {",
-			New:  "if false {",
+			Old:  "return tx.changed, err",
+			New:  `return "", err`,
 		}},
 		Suite: []string{"update-verdicts"},
 	},

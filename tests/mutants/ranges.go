@@ -89,7 +89,7 @@ var ranges = []Mutant{
 	{
 		Name:  "written-key-joins-the-moment",
 		Bug:   "A transaction sees a key that was written after its moment (RG9).",
-		Edits: []Edit{{File: "client/update_reconcile.go", Old: "case floor == 0, item.Version > floor:", New: "case floor == 0:"}},
+		Edits: []Edit{{File: "client/versions.go", Old: "item.Version <= version && ", New: "version != 0 && "}},
 		Suite: []string{"reconciled-reads"},
 	},
 	{

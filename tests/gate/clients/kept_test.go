@@ -177,6 +177,7 @@ func TestRG6_LaterReadsAreCheckedAgainstTheWindow(t *testing.T) {
 					countIn(tx)
 					other.put("d/a", "")
 					if runs++; runs == 1 {
+						countIn(tx) // which ends the run
 						return nil
 					}
 					if runs == 2 && c.written == "after the snapshots" {

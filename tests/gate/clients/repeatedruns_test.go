@@ -66,6 +66,7 @@ func TestRG6_AViewOnSnapshotsGetsNoExpiredKey(t *testing.T) {
 				if runs == 1 {
 					app.put("d/a", "")
 					time.Sleep(ttl + time.Millisecond)
+					countIn(tx) // which ends the run
 				}
 				return err
 			})
