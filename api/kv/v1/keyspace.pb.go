@@ -49,14 +49,16 @@ type KeyspaceScanRequest struct {
 	// Allows Redis collections among the items. They have collection instead of a value. Without this or
 	// keys_only, a collection ends the scan with ERROR_KIND_WRONG_TYPE.
 	AnyType bool `protobuf:"varint,9,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
-	// All pages show one moment. A cursor carries that moment for a minute, and five minutes in all. After
-	// that, or if a node fails that holds a part of it, the scan fails with ERROR_KIND_CONFLICT or
-	// ERROR_KIND_COMPACTED unless its remaining keys are unchanged.
+	// States the default, and refuses a request or a cursor that would give less than one moment.
 	Consistent bool `protobuf:"varint,10,opt,name=consistent,proto3" json:"consistent,omitempty"`
-	// READ_LEVEL_SESSION is served as READ_LEVEL_LINEARIZABLE. No page is older than the first one.
+	// The weaker levels imply piecewise. READ_LEVEL_SESSION is served with linearizable reads. No page is
+	// older than the first one.
 	Level ReadLevel `protobuf:"varint,11,opt,name=level,proto3,enum=kv.v1.ReadLevel" json:"level,omitempty"`
 	// Required with READ_LEVEL_BOUNDED_STALE.
-	MaxAgeUs      uint64 `protobuf:"varint,12,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
+	MaxAgeUs uint64 `protobuf:"varint,12,opt,name=max_age_us,json=maxAgeUs,proto3" json:"max_age_us,omitempty"`
+	// Reads the keys at different moments, so the scan can show a part of a transaction. No writer waits for
+	// it, and it continues from any cursor on the current data.
+	Piecewise     bool `protobuf:"varint,13,opt,name=piecewise,proto3" json:"piecewise,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -173,6 +175,13 @@ func (x *KeyspaceScanRequest) GetMaxAgeUs() uint64 {
 		return x.MaxAgeUs
 	}
 	return 0
+}
+
+func (x *KeyspaceScanRequest) GetPiecewise() bool {
+	if x != nil {
+		return x.Piecewise
+	}
+	return false
 }
 
 // KeyspacePage has at most 1,000 items, and about 1 MiB.
@@ -469,7 +478,7 @@ var File_kv_v1_keyspace_proto protoreflect.FileDescriptor
 
 const file_kv_v1_keyspace_proto_rawDesc = "" +
 	"\n" +
-	"\x14kv/v1/keyspace.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xd5\x02\n" +
+	"\x14kv/v1/keyspace.proto\x12\x05kv.v1\x1a\x0ekv/v1/kv.proto\"\xf3\x02\n" +
 	"\x13KeyspaceScanRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
@@ -486,7 +495,8 @@ const file_kv_v1_keyspace_proto_rawDesc = "" +
 	"consistent\x12&\n" +
 	"\x05level\x18\v \x01(\x0e2\x10.kv.v1.ReadLevelR\x05level\x12\x1c\n" +
 	"\n" +
-	"max_age_us\x18\f \x01(\x04R\bmaxAgeUs\"i\n" +
+	"max_age_us\x18\f \x01(\x04R\bmaxAgeUs\x12\x1c\n" +
+	"\tpiecewise\x18\r \x01(\bR\tpiecewise\"i\n" +
 	"\fKeyspacePage\x12%\n" +
 	"\x05items\x18\x01 \x03(\v2\x0f.kv.v1.ScanItemR\x05items\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1a\n" +

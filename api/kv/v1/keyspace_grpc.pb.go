@@ -36,6 +36,10 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type KeyspaceClient interface {
 	// Scan streams the selected keys in bytewise order, a page at a time. It sends at least one page.
+	//
+	// All pages show one moment, which a cursor carries for a minute after its page. After that, or if a
+	// node is lost that holds a part of it, the scan fails with ERROR_KIND_CONFLICT or ERROR_KIND_COMPACTED
+	// unless its remaining keys are unchanged.
 	Scan(ctx context.Context, in *KeyspaceScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[KeyspacePage], error)
 	// Watch streams the changes of the selected keys, in order within each shard. The first event has
 	// only a position. No change after that position is missed or repeated.
@@ -93,6 +97,10 @@ type Keyspace_WatchClient = grpc.ServerStreamingClient[KeyspaceEvent]
 // for forward compatibility.
 type KeyspaceServer interface {
 	// Scan streams the selected keys in bytewise order, a page at a time. It sends at least one page.
+	//
+	// All pages show one moment, which a cursor carries for a minute after its page. After that, or if a
+	// node is lost that holds a part of it, the scan fails with ERROR_KIND_CONFLICT or ERROR_KIND_COMPACTED
+	// unless its remaining keys are unchanged.
 	Scan(*KeyspaceScanRequest, grpc.ServerStreamingServer[KeyspacePage]) error
 	// Watch streams the changes of the selected keys, in order within each shard. The first event has
 	// only a position. No change after that position is missed or repeated.

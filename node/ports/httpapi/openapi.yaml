@@ -207,6 +207,7 @@ paths:
             The cursor of the previous page. Repeat the other parameters with it. Omit it for the first
             page, because a cursor that no page has issued is refused with 400.
           schema: {type: string}
+        - $ref: "#/components/parameters/Piecewise"
         - $ref: "#/components/parameters/Consistent"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
@@ -269,6 +270,7 @@ paths:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/From"
         - $ref: "#/components/parameters/To"
+        - $ref: "#/components/parameters/Piecewise"
         - $ref: "#/components/parameters/Consistent"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Session"
@@ -292,7 +294,8 @@ paths:
       operationId: openSnapshot
       summary: Open a snapshot, from which later requests read one moment
       description: >-
-        It lasts for five minutes. It has up to 256 selections, whose bounds may have 16 KiB in all.
+        It lasts for five minutes after each read.
+        It has up to 256 selections, whose bounds may have 16 KiB in all.
         Without a selection, it has all keys.
       parameters:
         - name: key
@@ -597,19 +600,26 @@ components:
       in: query
       description: Reports Redis collections without a value. Without this or keys_only, one causes wrong-type.
       schema: {type: boolean, default: false}
+    Piecewise:
+      name: piecewise
+      in: query
+      description: >-
+        Reads the keys at different moments, so the result can show a part of a transaction. The weaker
+        consistency levels imply it. Otherwise all pages show one moment, and a later page fails with
+        409 (changed) or 410 (compacted) if it cannot.
+      schema: {type: boolean, default: false}
     Consistent:
       name: consistent
       in: query
-      description: >-
-        Reads all shards as of one moment, at the level linearizable. A cursor keeps this setting. A
-        later page fails with 409 (changed) or 410 (compacted) if it cannot show the same moment.
+      deprecated: true
+      description: True states the default, and false means piecewise.
       schema: {type: boolean}
     Snapshot:
       name: snapshot
       in: query
       description: >-
         Reads from the snapshot with this token. The keys must lie within one of its selections. It
-        excludes consistent and the weaker consistency levels. The read fails with 410 (snapshot-gone)
+        excludes piecewise and the weaker consistency levels. The read fails with 410 (snapshot-gone)
         if the snapshot is gone and the keys have changed since.
       schema: {type: string, minLength: 1}
     Consistency:

@@ -111,10 +111,6 @@ type consistency struct {
 	maxAge  time.Duration
 }
 
-func (c consistency) ofRange() rangeread.Consistency {
-	return rangeread.Consistency{Level: c.level, MaxAge: c.maxAge}
-}
-
 var readLevels = map[string]kvv1.ReadLevel{
 	"linearizable": kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE,
 	"session":      kvv1.ReadLevel_READ_LEVEL_SESSION,
@@ -144,18 +140,22 @@ func (q query) consistency() (c consistency, err error) {
 	return c, cmp.Or(err, q.checkSnapshot(c.level))
 }
 
-// consistent reports whether a scan or count must show one moment. A cursor decides that for its page.
-func (q query) consistent(level kvv1.ReadLevel, at rangeread.Cursor) (bool, error) {
-	asked, err := q.flag("consistent")
-	switch {
-	case err != nil:
-		return false, err
-	case !at.IsZero() && q.has("consistent") && asked != at.Consistent():
-		return false, invalid.errorf("the cursor belongs to a scan with consistent=%t; to change that, start again without the cursor", at.Consistent())
-	case (asked || at.Consistent()) && level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
-		return false, invalid.errorf("a consistent scan or count is always linearizable; remove consistency=%s", q["consistency"])
+// rangeConsistency adds the parameters that only a scan or a count has.
+func (q query) rangeConsistency(level consistency) (c rangeread.Consistency, err error) {
+	c = rangeread.Consistency{Level: level.level, MaxAge: level.maxAge}
+	if c.Piecewise, err = q.flag("piecewise"); err != nil {
+		return c, err
 	}
-	return asked || at.Consistent(), nil
+	if c.Consistent, err = q.flag("consistent"); err != nil {
+		return c, err
+	}
+	if q.has("consistent") && !c.Consistent {
+		c.Piecewise = true
+	}
+	if c.Piecewise && q.has("snapshot") {
+		return c, invalid.errorf("a snapshot has its own moment; remove piecewise=true or consistent=false")
+	}
+	return c, c.Check()
 }
 
 // keys returns the selection of a scan or a watch. Without parameters, it is all keys.

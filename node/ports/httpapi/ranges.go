@@ -23,15 +23,12 @@ func (x *exchange) count() error {
 	if err != nil {
 		return err
 	}
-	consistent, err := x.query.consistent(c.level, rangeread.Cursor{})
+	wanted, err := x.query.rangeConsistency(c)
 	if err != nil {
 		return err
 	}
 	var report client.ScanReport
-	opts := append(c.ofRange().Options(client.Token{}), client.WithReport(&report))
-	if consistent {
-		opts = append(opts, client.Consistent())
-	}
+	opts := append(wanted.Options(client.Token{}), client.WithReport(&report))
 	n, err := rangeread.ReaderOf(x.executor, x.query["snapshot"]).Count(x.ctx, keys, opts...)
 	rangeread.ChargeHistory(x.ctx, &report)
 	if err != nil {

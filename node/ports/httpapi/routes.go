@@ -35,7 +35,7 @@ const keyPattern = "{key}"
 var (
 	readParams     = []string{"consistency", "session", "max_age", "snapshot"}
 	rangeParams    = []string{"database", "prefix", "from", "to"}
-	countParams    = slices.Concat(rangeParams, readParams, []string{"consistent"})
+	countParams    = slices.Concat(rangeParams, readParams, []string{"piecewise", "consistent"})
 	scanParams     = slices.Concat(countParams, []string{"separator", "reverse", "keys_only", "any_type", "limit", "cursor"})
 	probeParams    = []string{"serving"}
 	bothConditions = []string{ifMatch, ifNoneMatch}

@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -40,9 +38,6 @@ func (x *exchange) scan() error {
 		return encodedEntry{encoded, found.IsPrefix}, len(encoded)
 	}}
 	read, err := rangeread.ReadPage(x.ctx, x.executor, request, format, x.memory)
-	if errors.Is(err, client.ErrChanged) || errors.Is(err, client.ErrCompacted) {
-		return fmt.Errorf("%w; to start again over HTTP, discard the earlier pages and repeat the request without the cursor", err)
-	}
 	if err != nil {
 		return err
 	}
@@ -113,11 +108,11 @@ func parseScan(q query) (r rangeread.Scan, c consistency, err error) {
 	if r.Cursor, err = rangeread.ParseCursor(q["cursor"]); err != nil {
 		return r, c, err
 	}
-	if r.Consistent, err = q.consistent(c.level, r.Cursor); err != nil {
+	if r.Consistency, err = q.rangeConsistency(c); err != nil {
 		return r, c, err
 	}
 	limit, err := q.integer("limit", defaultPageItems, 1, rangeread.MaxPageItems)
-	r.Limit, r.Snapshot, r.Consistency = int(limit), q["snapshot"], c.ofRange()
+	r.Limit, r.Snapshot = int(limit), q["snapshot"]
 	return r, c, err
 }
 

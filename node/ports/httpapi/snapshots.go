@@ -95,8 +95,6 @@ func (q query) checkSnapshot(level kvv1.ReadLevel) error {
 		return nil
 	case q["snapshot"] == "":
 		return invalid.errorf("snapshot is empty; pass the token from POST /v1/snapshots, or omit the parameter to read the current data")
-	case q.has("consistent"):
-		return invalid.errorf("a snapshot has its own moment; remove the parameter consistent")
 	case level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
 		return invalid.errorf("a snapshot has its own moment; remove consistency=%s", q["consistency"])
 	}

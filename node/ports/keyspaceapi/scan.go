@@ -1,13 +1,11 @@
 package keyspaceapi
 
 import (
-	"errors"
-	"fmt"
+	"cmp"
 	"math"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/ports/rangeread"
 )
@@ -41,7 +39,7 @@ func (s *Server) sendPage(c call, scan rangeread.Scan, send func(*kvv1.KeyspaceP
 	defer c.memory.Release()
 	page, err := rangeread.ReadPage(c.ctx, s.executor, scan, pageFormat, c.memory)
 	if err != nil {
-		return 0, next, advise(err)
+		return 0, next, err
 	}
 	if err := access.From(c.ctx).Usage.PaceScan(c.ctx, page.Bytes); err != nil {
 		return 0, next, err
@@ -53,19 +51,11 @@ func (s *Server) sendPage(c call, scan rangeread.Scan, send func(*kvv1.KeyspaceP
 	return len(page.Items), page.Next, c.guard(func() error { return send(message) })
 }
 
-// advise completes the messages of the client library, which knows nothing of this service.
-func advise(err error) error {
-	if errors.Is(err, client.ErrChanged) || errors.Is(err, client.ErrCompacted) {
-		return fmt.Errorf("%w; to start again, discard the earlier pages and repeat the call without the cursor", err)
-	}
-	return err
-}
-
 func parseScan(r *kvv1.KeyspaceScanRequest) (scan rangeread.Scan, err error) {
 	scan = rangeread.Scan{
 		Keys:   rangeread.Select(string(r.Prefix), string(r.From), string(r.To)),
 		Prefix: string(r.Prefix), Separator: string(r.Separator),
-		Reverse: r.Reverse, KeysOnly: r.KeysOnly, AnyType: r.AnyType, Consistent: r.Consistent,
+		Reverse: r.Reverse, KeysOnly: r.KeysOnly, AnyType: r.AnyType,
 	}
 	if len(r.Separator) > 0 && len(r.From)+len(r.To) > 0 {
 		return scan, invalid("separator cannot be combined with from or to; select keys with prefix")
@@ -73,11 +63,9 @@ func parseScan(r *kvv1.KeyspaceScanRequest) (scan rangeread.Scan, err error) {
 	if scan.Cursor, err = rangeread.ParseCursor(r.Cursor); err != nil {
 		return scan, err
 	}
-	if (r.Consistent || scan.Cursor.Consistent()) && r.Level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE {
-		return scan, invalid("a consistent scan is always linearizable; omit level")
-	}
 	scan.Consistency, err = parseConsistency(r.Level, r.MaxAgeUs)
-	return scan, err
+	scan.Piecewise, scan.Consistent = r.Piecewise, r.Consistent
+	return scan, cmp.Or(err, scan.Check())
 }
 
 func parseConsistency(level kvv1.ReadLevel, maxAgeMicros uint64) (c rangeread.Consistency, _ error) {

@@ -21,8 +21,8 @@ type Cursor struct {
 	// first is the position of the first page, if that was read at a weak level. No later page may
 	// be older, because a watch from that position would never correct it.
 	first client.Token
-	// consistent means that the first page was a consistent scan. Its position is then in first too, and
-	// every later page must show the same moment (RG2).
+	// consistent means that all pages so far show one moment. Its position is then in first too, and
+	// a later page shows the same moment unless it asks for less (RG2).
 	consistent bool
 	// snapshot is a checksum of the token of the snapshot that the first page was read from.
 	snapshot string
@@ -67,9 +67,6 @@ func notACursor(text string) error {
 
 // IsZero reports whether the cursor is the beginning.
 func (c Cursor) IsZero() bool { return c.after == "" }
-
-// Consistent reports whether the cursor belongs to a consistent scan.
-func (c Cursor) Consistent() bool { return c.consistent }
 
 // String returns the text of the cursor, which is empty for the zero value.
 func (c Cursor) String() string {

@@ -2,6 +2,8 @@ package rangeread
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
@@ -44,15 +46,16 @@ func ReadPage[T any](ctx context.Context, e *executor.Executor, s Scan, format F
 	if err := s.checkCursor(); err != nil {
 		return Page[T]{}, err
 	}
+	s.Piecewise = s.Piecewise || s.leftMoment()
 	p, last, err := collect(ctx, e, s, format, memory)
 	if err == nil && s.Level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE && !s.Cursor.admits(p.Position) {
 		// A scan cannot ask for both an age and a version, but a linearizable one satisfies both.
 		memory.Release()
-		s.Level = kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
+		s.Consistency = Consistency{Piecewise: true}
 		p, last, err = collect(ctx, e, s, format, memory)
 	}
 	if err != nil {
-		return Page[T]{}, err
+		return Page[T]{}, s.advise(err)
 	}
 	next := Cursor{after: last, first: s.Cursor.first, consistent: s.isConsistent(), snapshot: s.snapshotSum()}
 	if s.Cursor.IsZero() {
@@ -65,6 +68,15 @@ func ReadPage[T any](ctx context.Context, e *executor.Executor, s Scan, format F
 		p.Next = next
 	}
 	return p, nil
+}
+
+// advise says how a listing that has lost its moment can continue, in the words that both ports use.
+func (s Scan) advise(err error) error {
+	if !s.isConsistent() || !errors.Is(err, client.ErrChanged) && !errors.Is(err, client.ErrCompacted) {
+		return err
+	}
+	return fmt.Errorf("%w; discard the earlier pages and repeat the request without the cursor, "+
+		"or add piecewise=true to continue on the current data", err)
 }
 
 // collect returns the items of a page, and its last key if another page follows.

@@ -26,20 +26,38 @@ func ReaderOf(e *executor.Executor, snapshot string) Reader {
 	return e
 }
 
-// Consistency is what a read must reflect.
+// Consistency is what a read must reflect. The zero value asks for one moment.
 type Consistency struct {
 	Level  kvv1.ReadLevel
 	MaxAge time.Duration
+	// Piecewise lets the keys be read at different moments. The weaker levels imply it.
+	Piecewise bool
+	// Consistent only states the default. It refuses whatever would give less.
+	Consistent bool
+}
+
+func (c Consistency) isPiecewise() bool {
+	return c.Piecewise || c.Level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
+}
+
+// Check refuses a request that contradicts itself.
+func (c Consistency) Check() error {
+	if c.Consistent && c.isPiecewise() {
+		return kverr.New(kverr.Invalid, "consistent cannot be combined with piecewise or a weaker consistency level; omit one of them")
+	}
+	return nil
 }
 
 // Options returns the level of a scan that must not be older than first, which may be zero. The client
-// library cannot make a token from a version, so a session gets a linearizable scan.
+// library cannot make a token from a version, so a session gets a piecewise linearizable scan.
 func (c Consistency) Options(first client.Token) []client.ScanOption {
 	switch {
+	case !c.isPiecewise():
+		return nil
 	case c.Level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE:
 		return []client.ScanOption{client.BoundedStale(c.MaxAge)}
 	case c.Level != kvv1.ReadLevel_READ_LEVEL_ANY:
-		return nil
+		return []client.ScanOption{client.Piecewise()}
 	case first.IsZero():
 		return []client.ScanOption{client.Any()}
 	}
@@ -60,13 +78,17 @@ type Scan struct {
 	Reverse           bool
 	KeysOnly          bool
 	AnyType           bool
-	// Consistent makes all pages show one moment. A cursor keeps that choice, so only the first page needs it.
-	Consistent bool
-	Snapshot   string // a token, or empty
+	Snapshot          string // a token, or empty
 	Consistency
 }
 
-func (s Scan) isConsistent() bool { return s.Consistent || s.Cursor.consistent }
+// isConsistent reports whether the page shows the moment of its listing. A snapshot brings its own moment.
+func (s Scan) isConsistent() bool { return !s.isPiecewise() && s.Snapshot == "" }
+
+// leftMoment reports whether an earlier page was piecewise. Its cursor then has no moment to continue.
+func (s Scan) leftMoment() bool {
+	return !s.Cursor.IsZero() && !s.Cursor.consistent && s.Snapshot == ""
+}
 
 // checkCursor refuses a page that would show another moment than the earlier pages (RG2, RG8).
 func (s Scan) checkCursor() error {
@@ -77,8 +99,8 @@ func (s Scan) checkCursor() error {
 		return kverr.New(kverr.Invalid, "the cursor belongs to a scan of a snapshot; repeat the parameter snapshot with it")
 	case at.snapshot != s.snapshotSum():
 		return kverr.New(kverr.Invalid, "the cursor does not belong to a scan of this snapshot; start again without the cursor")
-	case s.Consistent && !at.consistent:
-		return kverr.New(kverr.Invalid, "the cursor belongs to a scan with consistent=false; to change that, start again without the cursor")
+	case s.Consistent && s.leftMoment():
+		return kverr.New(kverr.Invalid, "the cursor belongs to a piecewise scan; for one moment, start again without the cursor")
 	}
 	return nil
 }

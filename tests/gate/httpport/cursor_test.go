@@ -76,7 +76,7 @@ func TestRR1_NoMadeUpCursorIsAccepted(t *testing.T) {
 			a.put(key, "v")
 		}
 		snapshot := "&snapshot=" + a.snapshot("")
-		queries := []string{"limit=1", "limit=2&separator=/&prefix=capital/", "limit=1&consistent", "limit=1" + snapshot, weakScans[0]}
+		queries := []string{"limit=1", "limit=2&separator=/&prefix=capital/", "limit=1&piecewise", "limit=1" + snapshot, weakScans[0]}
 		issued := make([]string, len(queries))
 		for i, query := range queries {
 			issued[i] = a.page(query).Cursor

@@ -140,7 +140,7 @@ func TestKeyspaceScansAllShardsThroughAnyNode(t *testing.T) {
 	withGRPC(t, nodetest.Options{Nodes: 5, Shards: 5}, func(t *testing.T, c *nodetest.Cluster, g generated) {
 		keys := numbered("p/%04d", 2100)
 		g.putAll(append([]string{"o", "p/dir/a", "p/dir/b"}, keys...), "v")
-		all := &kvv1.KeyspaceScanRequest{Prefix: []byte("p/"), To: []byte("p/d"), Consistent: true}
+		all := &kvv1.KeyspaceScanRequest{Prefix: []byte("p/"), To: []byte("p/d")}
 		pages := g.scan(all)
 		if !slices.Equal(keysIn(pages), keys) || len(pages) != 3 || pages[2].Cursor != "" || pages[0].Position == "" || pages[1].Position != "" {
 			t.Fatalf("got %d keys in %d pages", len(keysIn(pages)), len(pages))
@@ -150,7 +150,7 @@ func TestKeyspaceScansAllShardsThroughAnyNode(t *testing.T) {
 		all.Limit = 1001
 		first := g.scan(all)
 		g.put("p/2099a", "later")
-		all.Cursor, all.Limit, all.Consistent = first[len(first)-1].Cursor, 0, false
+		all.Cursor, all.Limit = first[len(first)-1].Cursor, 0
 		if got := keysIn(append(first, other.scan(all)...)); !slices.Equal(got, keys) || len(keysIn(first)) != 1001 {
 			t.Errorf("a consistent scan that was resumed on another node has %d keys", len(got))
 		}
@@ -289,7 +289,7 @@ func TestGRPCErrorsNameTheField(t *testing.T) {
 			"cursor":     {Cursor: "null"},
 			"separator":  {Separator: k, From: k},
 			"max_age_us": {Level: kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE},
-			"omit level": {Consistent: true, Level: kvv1.ReadLevel_READ_LEVEL_ANY},
+			"omit one":   {Consistent: true, Level: kvv1.ReadLevel_READ_LEVEL_ANY},
 		} {
 			_, err := receiveAll(g.keyspace.Scan(ctx, r))
 			wantStatus(t, err, codes.InvalidArgument, words)

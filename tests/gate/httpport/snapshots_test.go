@@ -104,7 +104,7 @@ func TestRG8_RequestsThatASnapshotCannotServeAreRefused(t *testing.T) {
 				"p/1&snapshot=":                "snapshot is empty",
 				"p/1&database=1" + at:          "database 0, not 1",
 				"p/1&consistency=any" + at:     "remove consistency=any",
-				"p/1&consistent=false" + at:    "consistent",
+				"p/1&piecewise" + at:           "piecewise",
 				"p/1&consistency=bounded" + at: "max_age",
 			} {
 				a.do("GET", "/v1/"+route+query, "").wantAdvice(400, "invalid", advice)
@@ -186,7 +186,7 @@ func TestRG7_ALaterPageWaitsForAStalledNode(t *testing.T) {
 		resume := keeper.Pause()
 		// Released programs start again after this status and code.
 		a.do("GET", "/v1/kv?"+query+cursor, "").wantAdvice(409, "changed",
-			"retry the page later, or start again from the first key; to start again over HTTP")
+			"retry the page later, or start again from the first key")
 		resume()
 		time.Sleep(time.Second)
 		wantOld()
