@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -188,6 +190,34 @@ func TestUI1_SearchesCountsAndHintsCoverOnlyReadableKeys(t *testing.T) {
 		for _, p := range pages {
 			if strings.Contains(p.body, "secret") || len(p.all("#databases")) > 0 {
 				p.failf("want nothing about other keys")
+			}
+		}
+	})
+}
+
+func TestUI8_NoWriterWaitsForAPageOfKeys(t *testing.T) {
+	options := nodetest.Options{Nodes: 3, Shards: 4, Latency: time.Millisecond, Configure: nodetest.WithAdmin}
+	withCluster(t, options, func(t *testing.T, c cluster, b *browser) {
+		var writers sync.WaitGroup
+		var stop atomic.Bool
+		defer writers.Wait()
+		defer stop.Store(true)
+		for w := range 8 {
+			writer := c.browser(w % 3)
+			writers.Go(func() {
+				for !stop.Load() {
+					writer.put(fmt.Sprint("busy/", w), "v")
+				}
+			})
+		}
+		for range 5 {
+			b.open("/ui/data?prefix=busy/")
+			b.open(searchFor("b*1"))
+		}
+		for node := range c.Servers {
+			series, _ := c.Scrape(t, node)
+			if held, found := series["ringfort_range_held_write_seconds_total"]; !found || held > 0 {
+				t.Errorf("on node %d, writes have waited for %v s; the metric exists: %t", node, held, found)
 			}
 		}
 	})
