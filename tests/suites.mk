@@ -209,6 +209,10 @@ scale-saturation: linux-only ## saturate nodes whose data is 200 times their cac
 scale-move: ## move a large shard while its receiver, its leader and its sender are killed (SIZE=4GiB RATE=64MiB KEEP=directory to reuse the data)
 	$(SCALETEST) -run TestInterruptedMove
 
+.PHONY: scale-export
+scale-export: linux-only ## export busy keys at one moment, in bounded memory of kvctl and the nodes (KEYS=10000000)
+	$(SCALETEST) -run TestExportOfBusyKeys $(if $(KEYS),-scale.keys $(KEYS))
+
 .PHONY: scale-repair
 scale-repair: ## measure the time of repairs, and the rate and latency of clients meanwhile (SIZE=1GiB CALLERS=16,2,0 BEFORE=path/to/an/earlier/kvnode KEEP=directory to reuse the data)
 	$(SCALETEST) -run TestRepairUnderLoad $(if $(CALLERS),-scale.callers $(CALLERS)) $(if $(BEFORE),-scale.before $(abspath $(BEFORE)))

@@ -1,0 +1,176 @@
+package scale
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/tests/harness"
+)
+
+var exportedKeys = flag.Int("scale.keys", 10_000_000, "number of keys in the export")
+
+const (
+	// These bounds do not depend on the number of keys. Ten million keys make an export of about 500 MiB.
+	maxExportMemory, maxNodeGrowth = 128 << 20, 256 << 20
+	tellers                        = 8
+)
+
+// The keys are accounts whose sum stays 0, so an export that mixes two moments has another sum.
+func TestExportOfBusyKeys(t *testing.T) {
+	needed(t, "scale-export")
+	c := harness.New(t, directory(t), today(t, 3, append([]string{"--cache-size", "64MiB"}, manual...)...))
+	for range 2 {
+		for _, shard := range c.DataShards() {
+			c.Must(0, "shard", "split", fmt.Sprint(shard.ID))
+		}
+	}
+	kv := c.Client(client.WithTimeout(callTimeout))
+	openAccounts(t, kv)
+	transfers := startTransfers(t, kv)
+	harness.Eventually(t, "the keys are busy", time.Minute, func() bool { return transfers.Load() >= 1000 })
+
+	pids := []int{c.Node("n1").PID, c.Node("n2").PID, c.Node("n3").PID}
+	var before []uint64
+	for _, pid := range pids {
+		before = append(before, residentBytes(pid))
+	}
+	file, began, earlier := filepath.Join(t.TempDir(), "accounts.ndjson"), time.Now(), transfers.Load()
+	export := c.Begin("export", "--file", file, "--timeout", fmt.Sprint(callTimeout))
+	if export.Cmd.Process == nil {
+		t.Fatal(export.Wait())
+	}
+	stop := sampleMemory(append(pids, export.Cmd.Process.Pid))
+	result := export.Wait()
+	peaks, during := stop(), transfers.Load()-earlier
+	if result.Code != 0 {
+		t.Fatal(result)
+	}
+
+	t.Logf("exported %d keys in %v beside %d transfers, with %s in kvctl",
+		*exportedKeys, time.Since(began).Round(time.Millisecond), during, humanize.IBytes(peaks[len(pids)]))
+	if peak := peaks[len(pids)]; peak == 0 || peak > maxExportMemory {
+		t.Errorf("kvctl has used %d bytes", peak)
+	}
+	for i := range pids {
+		t.Logf("node %d had %s before, and at most %s meanwhile", i+1, humanize.IBytes(before[i]), humanize.IBytes(peaks[i]))
+		if before[i] == 0 || peaks[i] > before[i]+maxNodeGrowth {
+			t.Errorf("node %d has grown too much", i+1)
+		}
+	}
+	if during == 0 {
+		t.Error("no transfer has committed during the export")
+	}
+	checkAccounts(t, file)
+}
+
+func openAccounts(t *testing.T, kv *client.Client) {
+	const batchKeys = 4096
+	accounts := dataset{versions: make([]uint64, *exportedKeys)}
+	group, ctx := errgroup.WithContext(t.Context())
+	group.SetLimit(loaders)
+	for batch := range slices.Chunk(accounts.bySlot(), batchKeys) {
+		group.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+			defer cancel()
+			pairs := make([]client.KV, len(batch))
+			for i, n := range batch {
+				pairs[i] = client.KV{Key: dataKey(n), Value: []byte("0")}
+			}
+			_, err := kv.PutMany(ctx, pairs, client.WithoutRequestID()) // A repetition stores the same value.
+			return err
+		})
+	}
+	harness.Check(t, group.Wait())
+}
+
+// startTransfers moves amounts between random accounts until the test ends, and counts the transfers.
+func startTransfers(t *testing.T, kv *client.Client) *atomic.Int64 {
+	var done atomic.Int64
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for seed := range uint64(tellers) {
+		running.Go(func() {
+			for random := rand.New(rand.NewPCG(seed, 0)); ; done.Add(1) {
+				from, to, amount := dataKey(random.IntN(*exportedKeys)), dataKey(random.IntN(*exportedKeys)), 1+random.Int64N(1000)
+				_, err := kv.Txn().Then(client.OpAdd(from, -amount), client.OpAdd(to, amount)).Commit(t.Context(), client.CrossSlot())
+				if t.Context().Err() != nil {
+					return
+				}
+				if err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	return &done
+}
+
+func checkAccounts(t *testing.T, name string) {
+	file, err := os.Open(name)
+	harness.Check(t, err)
+	defer file.Close()
+	var keys, changed, sum int
+	lines := bufio.NewScanner(file)
+	for lines.Scan() {
+		var record struct {
+			Key   string `json:"key"`
+			Value int    `json:"value,string"`
+		}
+		harness.Check(t, json.Unmarshal(lines.Bytes(), &record))
+		if record.Key != "" { // the first and the last line have none
+			keys++
+		}
+		if record.Value != 0 {
+			changed++
+		}
+		sum += record.Value
+	}
+	harness.Check(t, lines.Err())
+	if keys != *exportedKeys || sum != 0 || changed == 0 {
+		t.Errorf("the export has %d of %d keys with the sum %d, and %d of them have changed", keys, *exportedKeys, sum, changed)
+	}
+}
+
+// sampleMemory follows some processes until stop, which returns the most memory that each has had.
+func sampleMemory(pids []int) (stop func() []uint64) {
+	ctx, cancel := context.WithCancel(context.Background())
+	peaks := make([]uint64, len(pids))
+	var running sync.WaitGroup
+	running.Go(func() {
+		for harness.Pause(ctx, 20*time.Millisecond) {
+			for i, pid := range pids {
+				peaks[i] = max(peaks[i], residentBytes(pid))
+			}
+		}
+	})
+	return func() []uint64 {
+		cancel()
+		running.Wait()
+		return peaks
+	}
+}
+
+// residentBytes leaves out mapped files. It returns 0 for a process that has ended.
+func residentBytes(pid int) (kib uint64) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	_, _ = fmt.Sscan(rest, &kib)
+	return kib << 10
+}
