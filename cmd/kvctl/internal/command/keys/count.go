@@ -18,10 +18,10 @@ func countCommand(env *cmdenv.Env) *cobra.Command {
 		output.Coding
 		keyspace.ReadFlags
 		keyspace.RangeFlags
-		consistent consistentFlags
-		snapshot   snapshotFlag
-		report     bool
-		bytes      bool
+		position positionFlag
+		snapshot snapshotFlag
+		report   bool
+		bytes    bool
 	}
 	cmd := &cobra.Command{
 		Use:        "count [PREFIX]",
@@ -30,11 +30,10 @@ func countCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Count the keys that start with PREFIX, the keys in the range from --from to --to, or all keys. The
 command prints the number; -o json prints {"count": …}.
 
-The keys are not transferred to kvctl, but the nodes examine every key that they count. Each shard
-is counted from a snapshot of its own.
+The keys are not transferred to kvctl, but the nodes examine every key that they count.
 
 --bytes also prints their size after a tab, or as "bytes" in JSON.
-` + bytesHelp + consistentHelp + snapshotHelp + keyspace.LevelHelp,
+` + bytesHelp + positionHelp + snapshotHelp + keyspace.LevelHelp,
 		Example: `  kvctl count
   kvctl count user/
   kvctl count user/ --bytes
@@ -50,8 +49,8 @@ is counted from a snapshot of its own.
 			if err != nil {
 				return err
 			}
-			opts, err := f.consistent.options(cmd)
-			if err := cmp.Or(f.snapshot.check(cmd), err, checkBytesFlag(cmd)); err != nil {
+			opts, err := f.position.options(cmd)
+			if err := cmp.Or(f.snapshot.check(cmd), err, cmdline.Exclusive(cmd, "bytes", "position")); err != nil {
 				return err
 			}
 			opts = append(opts, how.Scan()...)
@@ -59,12 +58,12 @@ is counted from a snapshot of its own.
 				var report client.ScanReport
 				var total size
 				if opts = append(opts, client.WithReport(&report)); f.bytes {
-					err = measure(cmd.Context(), c, keys, "", "", opts, func(_ string, s size) { total.add(s) })
+					err = measure(cmd.Context(), scannerOf(env, c, f.Strict()), keys, "", "", opts, func(_ string, s size) { total.add(s) })
 				} else {
 					total.keys, err = c.Count(cmd.Context(), keys, opts...)
 				}
 				if err != nil {
-					return suggestRestart(err)
+					return keyspace.SuggestRestart(err)
 				}
 				if f.report {
 					keyspace.PrintReport(env.Out, report)
@@ -82,7 +81,7 @@ is counted from a snapshot of its own.
 	f.Coding.Register(cmd)
 	f.RangeFlags.Register(cmd)
 	f.ReadFlags.Register(cmd)
-	f.consistent.register(cmd)
+	f.position.register(cmd)
 	f.snapshot.register(cmd)
 	cmd.Flags().BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	cmd.Flags().BoolVar(&f.bytes, "bytes", false, "also print the size of the keys and their contents")

@@ -33,10 +33,9 @@ The command prints the value and a newline; -o raw omits the newline. -o json pr
 --token sees data that is at least as recent. Exit code 3 means that the key does not exist.
 A terminal shows control characters as escapes, whereas a pipe or a file gets the exact bytes.
 
-Multiple keys are read independently and printed in the order given, in the format of kvctl scan.
-Keys that do not exist are listed on standard error, and the exit code is 3. --prefix reads all keys
-that start with the argument, like kvctl scan. With --snapshot, all keys show one moment, and the
-JSON has neither served nor token.
+Multiple keys are printed in the order given, in the format of kvctl scan. Keys that do not exist are
+listed on standard error, and the exit code is 3. --prefix reads all keys that start with the
+argument, like kvctl scan. With --snapshot, the JSON has neither served nor token.
 
 ` + snapshotHelp + explainHelp + "\n\n" + keyspace.LevelHelp,
 		Example: `  kvctl get hello

@@ -28,7 +28,7 @@ const (
 var (
 	purgeCosts = []string{
 		"Watches that keep up continue. Those that are behind or disconnected, and have missed a change, must read their keys again.",
-		"Consistent listings that are in progress may have to start again.",
+		"Listings that are in progress may have to start again.",
 		"Unless it is forced, a purge waits for the backup recording of a schedule. Any other one that is behind or stopped has a gap until the next backup.",
 	}
 	purgeCopies = []string{

@@ -45,7 +45,7 @@ skip over the keys inside a folder, so their number does not matter.
 
 --bytes prints each name with its number of keys and its size, separated by tabs. CSV and JSON then
 have the fields key, is_prefix, count and bytes.
-` + bytesHelp + consistentHelp + snapshotHelp + keyspace.LevelHelp,
+` + bytesHelp + positionHelp + snapshotHelp + keyspace.LevelHelp,
 		Example: `  kvctl ls
   kvctl ls config/
   kvctl ls user: --separator :
@@ -63,7 +63,7 @@ have the fields key, is_prefix, count and bytes.
 			}
 			opts, err := f.scanOptions(cmd, env.Out.Format)
 			if err == nil {
-				err = cmp.Or(f.checkAfter(prefix, env.Out.Format), checkBytesFlag(cmd))
+				err = cmp.Or(f.checkAfter(prefix, env.Out.Format), cmdline.Exclusive(cmd, "bytes", "position"))
 			}
 			if err != nil {
 				return err
@@ -75,7 +75,7 @@ have the fields key, is_prefix, count and bytes.
 				err = ls(cmd.Context(), env, f, prefix, separator, opts)
 			}
 			if err != nil {
-				return suggestRestart(err)
+				return keyspace.SuggestRestart(err)
 			}
 			if report.Items == 0 {
 				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
@@ -98,7 +98,7 @@ have the fields key, is_prefix, count and bytes.
 	flags.BoolVar(&f.report, "report", false, "print scan statistics and a token to standard error")
 	f.formulas.register(cmd)
 	f.ReadFlags.Register(cmd)
-	f.consistent.register(cmd)
+	f.position.register(cmd)
 	f.snapshot.register(cmd)
 	return cmd
 }

@@ -21,7 +21,7 @@ type scanFlags struct {
 	output.Coding
 	keyspace.ReadFlags
 	keyspace.RangeFlags
-	consistent                consistentFlags
+	position                  positionFlag
 	snapshot                  snapshotFlag
 	after                     string
 	keysOnly, reverse, report bool
@@ -62,18 +62,18 @@ cheaper for many keys, and sorts by key within each slot. A PREFIX with a comple
 {user17}, needs only one seek in one shard. To see one level of a hierarchy, use kvctl ls.
 
 To get the next page in any order, repeat the command with --after and the last key as it was
-printed. To watch from the first page's token afterward, read the later pages at the default level
-or with that token as --token.
+printed. Each page shows its own moment, unless you add --position. To watch from the first page's
+token afterward, read the later pages at the default level or with that token as --token.
 
-Each shard is read from a snapshot of its own. --timeout limits how long the scan may go without
-progress, not its total duration. --report prints statistics to standard error, along with a token
-from which kvctl watch shows every change that the scan does not include.
+--timeout limits how long the scan may go without progress, not its total duration. --report prints
+statistics to standard error, along with a token from which kvctl watch shows every change that the
+scan does not include.
 
-` + consistentHelp + snapshotHelp + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
+` + positionHelp + snapshotHelp + keyspace.PartialHelp + "\n" + keyspace.LevelHelp,
 		Example: `  kvctl scan user/
   kvctl scan user/ --keys-only --limit 10 --reverse
   kvctl scan user/ --limit 100 --after "$LAST"          # the next page
-  kvctl scan user/ --consistent --report                # one moment, and its token
+  kvctl scan user/ --piecewise                          # never delays writers
   kvctl scan --from a --to b -o csv > keys.csv
   kvctl scan '{user17}' -o ndjson | jq -c '{key, value}'
   kvctl scan --hex 00ff`,
@@ -85,9 +85,6 @@ from which kvctl watch shows every change that the scan does not include.
 				return err
 			}
 			report, err := scan(cmd.Context(), env, f, keys, opts)
-			if err != nil && (f.consistent.enabled() || f.snapshot.given()) {
-				return suggestRestart(err)
-			}
 			if err != nil {
 				return keyspace.SuggestPartial(cmd.Context(), env, err)
 			}
@@ -113,7 +110,7 @@ from which kvctl watch shows every change that the scan does not include.
 	flags.BoolVar(&f.partial, "partial", false, keyspace.PartialUsage)
 	f.formulas.register(cmd)
 	f.ReadFlags.Register(cmd)
-	f.consistent.register(cmd)
+	f.position.register(cmd)
 	f.snapshot.register(cmd)
 	cmdline.Complete(cmd, "order", orders)
 	return cmd
@@ -127,7 +124,8 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 	}
 	out.formulas = f.formulas
 	err = f.snapshot.withReader(ctx, env, func(c rangeReader) error {
-		for item, err := range keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
+		from := scannerOf(env, c, f.Strict() || f.position.given())
+		for item, err := range keyspace.ScanItems(ctx, env.Out, from, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
 			if err == nil {
 				err = out.item(item)
 			}
@@ -138,7 +136,15 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 		return out.end(nil)
 	})
 	noteCSV(env.Out, out)
-	return report, err
+	return report, keyspace.SuggestRestart(err)
+}
+
+// scannerOf lets a scan of the current data fall back for older nodes, unless it is strict.
+func scannerOf(env *cmdenv.Env, from rangeReader, strict bool) keyspace.Scanner {
+	if c, current := from.(*client.Client); current && !strict {
+		return keyspace.WithOlderNodes(env.Out, c, c)
+	}
+	return from
 }
 
 // noteCSV warns about cells that other programs would misread.
@@ -154,7 +160,7 @@ func (f *scanFlags) parse(cmd *cobra.Command, args []string, output string) (key
 	}
 	opts, err = f.scanOptions(cmd, output)
 	// Other consistency levels must not depend on the leaders, and --partial expects some to be missing.
-	if f.limit == 0 && !f.keysOnly && !f.partial && f.ReadFlags == (keyspace.ReadFlags{}) && !cmdline.Given(cmd, "consistent") && !f.snapshot.given() {
+	if f.limit == 0 && !f.keysOnly && !f.partial && f.NeedsLeaders() && !f.snapshot.given() {
 		opts = append(opts, client.Parallel())
 	}
 	return keys, opts, err
@@ -173,7 +179,7 @@ func (f *scanFlags) scanOptions(cmd *cobra.Command, output string) (opts []clien
 	if err != nil {
 		return nil, err
 	}
-	if opts, err = f.consistent.options(cmd); err != nil {
+	if opts, err = f.position.options(cmd); err != nil {
 		return nil, err
 	}
 	opts = append(opts, how.Scan()...)

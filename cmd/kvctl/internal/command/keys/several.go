@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -33,7 +34,7 @@ func missing(op string, keys []string) error {
 
 func getSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how keyspace.ReadOptions) error {
 	session := client.NewSession()
-	results, err := c.GetMany(ctx, keys, append(how.Read(), client.WithSession(session))...)
+	results, err := c.GetMany(ctx, keys, append(how.ReadMany(), client.WithSession(session))...)
 	out := newLines(printer, coding)
 	var without []string
 	for i, r := range results {
@@ -54,10 +55,16 @@ func getSeveral(ctx context.Context, printer *output.Printer, c *client.Client, 
 }
 
 func ttlSeveral(ctx context.Context, printer *output.Printer, c *client.Client, coding output.Coding, keys []string, how keyspace.ReadOptions) error {
+	results, failed := c.GetMany(ctx, keys, append(how.ReadMany(), client.KeysOnly())...)
+	lifetimes, now := keyspace.Lifetimes{Client: c}, time.Now()
 	out := newLines(printer, coding)
 	var without []string
-	for _, key := range keys {
-		result, err := c.TTL(ctx, key, how.Read()...)
+	for i, r := range results {
+		key, err := keys[i], r.Err
+		result := client.TTLResult{Limited: !r.Item.Expires.IsZero(), Expires: r.Item.Expires, Version: r.Item.Version}
+		if result.Limited {
+			result.Left = max(0, lifetimes.Left(ctx, r.Item, now))
+		}
 		switch {
 		case errors.Is(err, client.ErrNotFound):
 			without, err = append(without, key), nil
@@ -71,7 +78,7 @@ func ttlSeveral(ctx context.Context, printer *output.Printer, c *client.Client, 
 			return out.end(err)
 		}
 	}
-	if err := out.end(nil); err != nil {
+	if err := out.end(failed); err != nil {
 		return err
 	}
 	return missing("ttl", without)

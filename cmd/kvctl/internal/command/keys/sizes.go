@@ -12,7 +12,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/collection"
@@ -31,13 +30,6 @@ const measuredEntries = 16384
 type size struct{ keys, bytes uint64 }
 
 func (s *size) add(other size) { s.keys, s.bytes = s.keys+other.keys, s.bytes+other.bytes }
-
-func checkBytesFlag(cmd *cobra.Command) error {
-	if err := cmdline.Exclusive(cmd, "bytes", "consistent"); err != nil {
-		return err
-	}
-	return cmdline.Exclusive(cmd, "bytes", "position")
-}
 
 // measure passes each of the keys to found once, either by itself or as a part of its entry in a listing.
 func measure(ctx context.Context, c keyspace.Scanner, keys client.Keys, prefix, separator string, opts []client.ScanOption,
@@ -85,6 +77,7 @@ type sizedListing struct {
 	out               *items
 	prefix, separator string
 	level             []client.ScanOption
+	sizes             keyspace.Scanner // reads the keys of the entries
 }
 
 func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
@@ -97,25 +90,36 @@ func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separ
 		return err
 	}
 	defer noteCSV(env.Out, out)
+	l := sizedListing{out: out, prefix: prefix, separator: separator, level: how.Scan()}
 	return env.WithStream(ctx, func(c *client.Client) error {
-		return out.end(sizedListing{out, prefix, separator, how.Scan()}.print(ctx, c, c.List(ctx, prefix, separator, opts...)))
+		read := func(from rangeReader) error {
+			l.sizes = from
+			if !f.Strict() {
+				l.sizes = keyspace.WithOlderNodes(env.Out, from, c)
+			}
+			return l.print(ctx, from.List(ctx, prefix, separator, opts...))
+		}
+		if how.IsPiecewise() {
+			return out.end(read(c))
+		}
+		return out.end(withOwnSnapshot(ctx, c, []client.Keys{client.Prefix(prefix)}, func(s *client.Snapshot) error { return read(s) }))
 	})
 }
 
-func (l sizedListing) print(ctx context.Context, c *client.Client, entries iter.Seq2[client.Entry, error]) error {
+func (l sizedListing) print(ctx context.Context, entries iter.Seq2[client.Entry, error]) error {
 	var page []client.Entry
 	for entry, err := range entries {
 		if page = append(page, entry); err == nil && len(page) == measuredEntries {
-			page, err = nil, l.printPage(ctx, c, page)
+			page, err = nil, l.printPage(ctx, page)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return l.printPage(ctx, c, page)
+	return l.printPage(ctx, page)
 }
 
-func (l sizedListing) printPage(ctx context.Context, c *client.Client, page []client.Entry) error {
+func (l sizedListing) printPage(ctx context.Context, page []client.Entry) error {
 	if len(page) == 0 {
 		return nil
 	}
@@ -131,7 +135,7 @@ func (l sizedListing) printPage(ctx context.Context, c *client.Client, page []cl
 	if last.IsPrefix {
 		end = database.PrefixEnd(last.Key)
 	}
-	err := measure(ctx, c, client.Prefix(l.prefix).Within(first.Key, end), l.prefix, l.separator, l.level, func(key string, s size) {
+	err := measure(ctx, l.sizes, client.Prefix(l.prefix).Within(first.Key, end), l.prefix, l.separator, l.level, func(key string, s size) {
 		_, below, _ := strings.Cut(key[len(l.prefix):], l.separator)
 		if sum, listed := sizes[key[:len(key)-len(below)]]; listed {
 			sum.add(s)

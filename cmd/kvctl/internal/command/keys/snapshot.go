@@ -21,8 +21,8 @@ func SnapshotCommand(env *cmdenv.Env) *cobra.Command {
 		Use:   "snapshot",
 		Short: "Open and close snapshots, so that several reads show one moment",
 		Long: `A snapshot lets several get, scan, ls and count commands read keys as they were at one moment. It
-lasts for five minutes, and writes no file. To save or restore data, use kvctl backup. The Raft
-snapshots with which replicas catch up are unrelated, and need no command.`,
+expires five minutes after its last read, and writes no file. To save or restore data, use kvctl
+backup. The Raft snapshots with which replicas catch up are unrelated, and need no command.`,
 	}, env.InDatabase(snapshotOpenCommand(env))[0], snapshotCloseCommand(env))
 }
 
@@ -46,8 +46,8 @@ permission for all selections. The token grants no permissions, but whoever has 
 snapshot.
 
 Opening may briefly delay the writers of busy keys, so select no more than you need. Writers never
-wait for an open snapshot. It lasts for five minutes, unless you close it or a node loses its part,
-for example in a restart.`,
+wait for an open snapshot. It lasts for five minutes after each read, unless you close it or a node
+loses its part, for example in a restart.`,
 		Example: `  snap=$(kvctl snapshot open user/ order/ --key config)
   kvctl get config --snapshot "$snap"
   kvctl scan user/ --snapshot "$snap"

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -38,7 +39,7 @@ func (f snapshotFlag) check(cmd *cobra.Command) error {
 	}
 	for _, other := range []struct{ name, allowed string }{
 		{"level", "linearizable"}, {"token", ""}, {"max-age", ""}, {"from-follower", "false"}, {"nearest", "false"},
-		{"consistent", "false"}, {"position", ""}, {"order", "key"}, {"partial", "false"}, {"bytes", "false"}, {"explain", "false"},
+		{"piecewise", "false"}, {"position", ""}, {"order", "key"}, {"partial", "false"}, {"bytes", "false"}, {"explain", "false"},
 	} {
 		if flag := cmd.Flag(other.name); flag != nil && flag.Changed && flag.Value.String() != other.allowed {
 			return exit.Usagef("", "--%s cannot be used with --snapshot", flag.Name)
@@ -54,6 +55,20 @@ func (f snapshotFlag) resume(ctx context.Context, env *cmdenv.Env, c *client.Cli
 		return nil, exit.Usagef(fmt.Sprintf("use --database %v", opened), "--snapshot: %v", err)
 	}
 	return resumeSnapshot(ctx, c, token)
+}
+
+// withOwnSnapshot gives several reads of one command the same moment.
+func withOwnSnapshot(ctx context.Context, c *client.Client, selections []client.Keys, read func(*client.Snapshot) error) error {
+	snapshot, err := c.Snapshot(ctx, selections...)
+	if err != nil {
+		return err
+	}
+	err = read(snapshot)
+	_ = snapshot.Close() // otherwise it expires
+	if errors.Is(err, client.ErrSnapshotGone) {
+		return &exit.Error{Code: exit.Compacted, Err: err, Hint: keyspace.RestartHint}
+	}
+	return err
 }
 
 // rangeReader is a client or a snapshot.

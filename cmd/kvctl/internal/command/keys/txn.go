@@ -184,7 +184,7 @@ func commit(ctx context.Context, env *cmdenv.Env, c *client.Client, f output.Cod
 	}
 	result, err := c.Txn().If(compares...).Then(clientOps(t.Then)...).Else(clientOps(t.Else)...).Commit(ctx, opts...)
 	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrInDoubt) {
-		return &exit.Error{Code: exit.Compacted, Err: err, Hint: "read the range again with kvctl scan --consistent --report, and compare with the new token"}
+		return &exit.Error{Code: exit.Compacted, Err: err, Hint: "read the range again with kvctl scan --report, and compare with the new token"}
 	}
 	if err != nil {
 		return err

@@ -28,6 +28,7 @@ type watchFlags struct {
 	follower        bool
 	keysOnly        bool
 	initial, resync bool
+	piecewise       bool
 	previous        bool
 	since, until    string
 	start           client.WatchOption // what since means, or nil
@@ -69,8 +70,9 @@ with "was: VALUE" or "was absent", or the member previous in JSON.
 
 With --resync, the watch reads the keys again instead of failing. It prints "reset" (discard what
 you know about the keys), an "item" line with the key and value of each existing key, and "synced",
-which has the token in JSON. --initial starts the watch with the same sequence. In both cases,
-changes made while the keys are being read follow afterwards, so none are missed. Without --since,
+which has the token in JSON. --initial starts the watch with the same sequence. In both cases, the
+items show one moment unless you add --piecewise, and all later changes follow. If that moment is
+lost, the exit code is 4 or 14; with --resync, another "reset" follows instead. Without --since,
 --token or --until, --resync also reads the keys again if the watch is far behind.
 
 --timeout does not apply to a watch. If a shard is unavailable for a few seconds, for example
@@ -119,6 +121,7 @@ If it stays unavailable for a minute, the watch fails with exit code 5.`,
 	flags.IntVar(&f.limit, "limit", 0, "stop after this many changes and items; the last group is printed in full")
 	flags.BoolVar(&f.initial, "initial", false, "print the existing keys first, then the changes")
 	flags.BoolVar(&f.resync, "resync", false, "if changes are no longer available, print the existing keys and continue")
+	flags.BoolVar(&f.piecewise, "piecewise", false, "with --initial or --resync, "+keyspace.PiecewiseUsage)
 	flags.BoolVar(&f.keysOnly, "keys-only", false, "omit the values")
 	flags.BoolVar(&f.marks, "progress", false, "with -o ndjson, also print up-to-date tokens when only other keys change")
 	flags.BoolVar(&f.follower, "from-follower", false, "prefer followers to the leader")
@@ -355,60 +358,6 @@ func stallText(err error) string {
 		}
 	}
 	return fmt.Sprintf("%s cannot be watched: %s", which, output.OneLine("", err.Error()))
-}
-
-// reset prints what there is, in place of changes that are not known. Its token is
-// that of the whole, so who is interrupted in the middle of it begins again.
-func (w *watching) reset(ctx context.Context) error {
-	if err := w.out.mark("reset", client.Token{}); err != nil {
-		return err
-	}
-	w.listed = 0
-	var from client.Token
-	if len(w.keys) > 1 {
-		// The scans have no common position, so the watch continues from one that precedes them all.
-		for ch, err := range w.client.WatchMany(ctx, w.keys, client.KeysOnly()) {
-			if err != nil {
-				return err
-			}
-			from = ch.Token
-			break
-		}
-	}
-	for _, keys := range w.keys {
-		token, err := w.items(ctx, keys)
-		if err != nil {
-			return err
-		}
-		if from.IsZero() {
-			from = token
-		}
-	}
-	w.from, w.ready = from, true
-	return w.out.mark("synced", w.from)
-}
-
-// itemCost is about what client.MaxBacklog counts for a change beside its key and value.
-const itemCost = 256
-
-// items prints the existing keys of one selection, and returns the position of its scan.
-func (w *watching) items(ctx context.Context, keys client.Keys) (client.Token, error) {
-	var report client.ScanReport
-	opts := []client.ScanOption{client.BySlot(), client.AnyType(), client.WithReport(&report)}
-	if w.keysOnly {
-		opts = append(opts, client.KeysOnly())
-	}
-	for item, err := range w.client.Scan(ctx, keys, opts...) {
-		if err == nil {
-			err = w.out.item(item)
-		}
-		if err != nil {
-			return client.Token{}, err
-		}
-		w.seen++
-		w.listed += int64(itemCost + len(item.Key) + len(item.Value))
-	}
-	return report.Token(), nil
 }
 
 // changes writes what a watch gets.

@@ -19,9 +19,9 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 type exportFlags struct {
@@ -32,7 +32,6 @@ type exportFlags struct {
 	// implied says that all databases are selected only because nothing else is.
 	implied         bool
 	report, partial bool
-	consistent      bool
 	allowReplaced   bool
 	file            string
 }
@@ -67,10 +66,9 @@ Records are ordered by slot and then by key, so two exports of the same data hav
 regardless of which nodes store them. --report prints a token from which kvctl watch shows every
 change that the export does not include. Counts are printed to standard error.
 
-By default, each shard is read at its own moment, so the export can have a part of a transaction.
---consistent exports all shards as of one moment, with the TTLs of that moment. It needs the backup
-permission, pauses writes briefly at the start, and reads from the leaders. It can run beside a
-backup, but waits for another consistent export, for ` + backups.SnapshotWait.String() + ` or --timeout.
+The export shows one moment, with the TTLs of that moment. If it loses that moment, for example
+because a node crashes, and its remaining keys have changed, the exit code is 4 or 14. It needs
+permission to read the keys, or the backup permission.
 
 ` + keyspace.PartialHelp + `
 A partial export is kept even with --file, which must then name a new file. Its last line lists the
@@ -80,20 +78,15 @@ warns about each shard that has no leader and whose replicas have not applied al
 ` + keyspace.LevelHelp,
 		Example: `  kvctl export --file all.ndjson.gz
   kvctl export --file users.ndjson user/
-  kvctl export --consistent --file accounts.ndjson account/
+  kvctl export --piecewise --file events.ndjson event/
   kvctl export --partial --level any --file rescued.ndjson
   kvctl export user/ | jq -r .key
   kvctl export --context old --file all.ndjson && kvctl import all.ndjson --context new`,
 		Args:        cmdline.AtMostOne("PREFIX"),
 		Annotations: map[string]string{cmdline.Outputs: "ndjson"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			for _, other := range []string{"partial", "level", "token", "max-age", "from-follower", "nearest"} {
-				if err := cmdline.Exclusive(cmd, "consistent", other); err != nil && f.consistent {
-					return err
-				}
-			}
-			if f.allowReplaced && !f.consistent {
-				return exit.Usagef("", "--allow-replaced needs --consistent")
+			if err := keyspace.RefuseLess(cmd, "allow-replaced"); err != nil {
+				return err
 			}
 			keys, err := f.RangeFlags.Keys(cmd, f.Coding, args)
 			if err != nil {
@@ -116,8 +109,7 @@ warns about each shard that has no leader and whose replicas have not applied al
 	cmdline.RefuseEmpty(cmd.Flags(), "file", "omit --file to write to standard output")
 	cmd.Flags().BoolVar(&f.Hex, "hex", false, "PREFIX, --from and --to are hexadecimal")
 	cmd.Flags().BoolVar(&f.Base64, "base64", false, "PREFIX, --from and --to are base64")
-	cmd.Flags().BoolVar(&f.allowReplaced, "allow-replaced", false, "with --consistent, export a cluster that its standby has replaced")
-	cmd.Flags().BoolVar(&f.consistent, "consistent", false, "export all shards as of one moment; needs the backup permission")
+	cmd.Flags().BoolVar(&f.allowReplaced, "allow-replaced", false, "export a cluster that its standby has replaced; needs the backup permission")
 	cmd.Flags().BoolVar(&f.partial, "partial", false, keyspace.PartialUsage)
 	cmd.Flags().Var(&f.database, "database", "export only this database `number`; the default is all, or 0 with PREFIX, --from or --to")
 	f.RangeFlags.Register(cmd)
@@ -133,11 +125,7 @@ func export(ctx context.Context, env *cmdenv.Env, f exportFlags, args []string, 
 			return &exit.Error{Code: exit.Conflict, Hint: "choose another name: the file may hold the last copy of the lost keys",
 				Err: fmt.Errorf("%s exists, and --partial does not replace a file", f.file)}
 		}
-		about := f.described(args)
-		if f.consistent {
-			about = append(about, output.Member{"consistent", true})
-		}
-		file, err := output.CreateExportFile(f.file, env.Cluster.Target.ClusterID, about)
+		file, err := output.CreateExportFile(f.file, env.Cluster.Target.ClusterID, f.described(args))
 		if err != nil {
 			return err
 		}
@@ -145,12 +133,7 @@ func export(ctx context.Context, env *cmdenv.Env, f exportFlags, args []string, 
 	}
 	began := time.Now()
 	x := &exporter{env: env, flags: f, to: to}
-	var err error
-	if f.consistent {
-		err = x.readCut(ctx, args)
-	} else {
-		err = x.scan(ctx, keys, how)
-	}
+	err := x.read(ctx, args, keys, how)
 	err = to.End(x.records, err)
 	if err == nil && x.records == 0 && x.ephemeral == 0 && len(args) > 0 {
 		noteNoExport(env.Out, f, args[0])
@@ -177,22 +160,53 @@ type exporter struct {
 	report          func() // prints what --report asks for
 }
 
-// scan exports each shard at its own moment.
-func (x *exporter) scan(ctx context.Context, keys client.Keys, how keyspace.ReadOptions) error {
+// read exports the keys with a scan. Only if the cluster refuses that does it take the cut of a backup, which
+// pauses all commits, exists once at a time, and does not outlast the restart of a node.
+func (x *exporter) read(ctx context.Context, args []string, keys client.Keys, how keyspace.ReadOptions) error {
+	err := x.scan(ctx, keys, how.Scan(), how.IsPiecewise())
+	tooOld := keyspace.NeedsNewerNodes(err)
+	refused := tooOld || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrWrongCluster)
+	if !refused || x.hasBegun() || how.IsPiecewise() || x.flags.partial {
+		return x.explain(err)
+	}
+	cutErr := x.readCut(ctx, args)
+	switch {
+	case cutErr == nil || x.hasBegun():
+		return cutErr
+	case tooOld && !x.flags.Strict():
+		keyspace.WarnOfOlderNodes(x.env.Out)
+		return x.explain(x.scan(ctx, keys, append(how.Scan(), client.Piecewise()), true))
+	case errors.Is(cutErr, kverr.Denied) && !x.flags.allowReplaced:
+		return x.explain(err)
+	}
+	return cutErr
+}
+
+func (x *exporter) hasBegun() bool { return x.records > 0 || x.ephemeral > 0 }
+
+func (x *exporter) scan(ctx context.Context, keys client.Keys, opts []client.ScanOption, piecewise bool) error {
 	env, f := x.env, &x.flags
 	var report client.ScanReport
 	x.report = func() { keyspace.PrintReport(env.Out, report) }
-	read := func(c *client.Client) error {
-		items := keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(how.Scan(), collectionclient.WithElements(), client.WithReport(&report))...)
-		left := &lifetimes{ctx: ctx, client: c}
-		return x.write(withoutEphemeral(items, &x.ephemeral), left.of)
-	}
-	err := env.WithDatabase(ctx, f.database.Number, read)
-	if f.implied && x.records == 0 && errors.Is(err, client.ErrDenied) {
+	return env.WithDatabase(ctx, f.database.Number, func(c *client.Client) error {
+		items := keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(opts, collectionclient.WithElements(), client.WithReport(&report))...)
+		lifetimes, moment := keyspace.Lifetimes{Client: c}, time.Now()
+		return x.write(withoutEphemeral(items, &x.ephemeral), func(item client.Item) time.Duration {
+			if piecewise || f.partial {
+				moment = time.Now()
+			}
+			return max(time.Millisecond, lifetimes.Left(ctx, item, moment))
+		})
+	})
+}
+
+// explain adds a hint to the error of a scan.
+func (x *exporter) explain(err error) error {
+	if x.flags.implied && x.records == 0 && errors.Is(err, client.ErrDenied) {
 		return &exit.Error{Code: exit.Unauthenticated, Err: fmt.Errorf("export all databases: %w", err),
 			Hint: "pass --database 0 or a PREFIX to export only keys that you may read"}
 	}
-	return err
+	return keyspace.SuggestRestart(err)
 }
 
 func (x *exporter) write(items iter.Seq2[client.Item, error], left func(client.Item) time.Duration) (err error) {
@@ -211,10 +225,7 @@ func (x *exporter) torn(err error) error {
 		x.env.Out.Note("warning: %v", err)
 		return nil
 	}
-	hint := "retry; if a restore or import of the key was interrupted, first repeat that or delete the key"
-	if !x.flags.consistent {
-		hint += ", or use --partial"
-	}
+	const hint = "retry; if a restore or import of the key was interrupted, first repeat that or delete the key, or use --partial"
 	return &exit.Error{Code: exit.Conflict, Err: err, Hint: hint}
 }
 
@@ -243,27 +254,6 @@ func (f exportFlags) described(args []string) (o output.Object) {
 		}
 	}
 	return o
-}
-
-// lifetimes knows what keys have left to live. Their deadlines are in the cluster's
-// time, which this machine's clock may be far from.
-type lifetimes struct {
-	ctx    context.Context
-	client *client.Client
-	known  bool
-	ahead  time.Duration // the cluster's time before this machine's clock
-}
-
-func (l *lifetimes) of(item client.Item) time.Duration {
-	if !l.known {
-		// The client has an estimate of the cluster's time, and this is how it tells.
-		// A key that is gone or due by now tells nothing; then the next one does.
-		r, err := l.client.TTL(l.ctx, item.Key, client.Any())
-		if err == nil && r.Left > 0 {
-			l.known, l.ahead = true, time.Until(r.Expires)-r.Left
-		}
-	}
-	return max(time.Millisecond, time.Until(item.Expires)-l.ahead)
 }
 
 // noteNoExport is for an export whose PREFIX no key has: it may have been meant as the

@@ -91,16 +91,16 @@ func tokenOfCut(cut *adminv1.CreateCutResponse) client.Token {
 	return clienthooks.Position(cut.GetClusterId(), versions).(client.Token)
 }
 
-// explainCut adds a hint to the errors that an ordinary export would not have.
+// explainCut adds a hint to the errors that a scan would not have.
 func explainCut(ctx context.Context, err error) error {
 	var hint string
 	switch {
 	case errors.Is(err, kverr.Denied):
-		hint = "--consistent needs a role with --may backup; an export without it needs only permission to read the keys"
+		hint = "this export needs a role with --may backup"
 	case errors.Is(err, kverr.Conflict):
-		hint = "retry later, wait longer with --timeout, or omit --consistent"
+		hint = "retry later, or wait longer with --timeout"
 	case errors.Is(err, kverr.NoSpace):
-		hint = "free disk space, or omit --consistent"
+		hint = "free disk space, or export as a user who may read the keys"
 	default:
 		return err
 	}

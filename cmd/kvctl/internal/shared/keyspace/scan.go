@@ -53,6 +53,21 @@ func ScanItems(ctx context.Context, out *output.Printer, c Scanner, keys client.
 	}
 }
 
+// RestartHint is for a read that has lost its moment.
+const RestartHint = "to start again, discard the output so far, and read from the first key; " +
+	"with --piecewise, a read continues on the current data instead of failing"
+
+// SuggestRestart adds a hint to the error of a scan that has lost its moment.
+func SuggestRestart(err error) error {
+	switch {
+	case errors.Is(err, client.ErrChanged):
+		return &exit.Error{Code: exit.Conflict, Err: err, Hint: RestartHint}
+	case errors.Is(err, client.ErrCompacted):
+		return &exit.Error{Code: exit.Compacted, Err: err, Hint: RestartHint}
+	}
+	return err
+}
+
 // SuggestPartial adds --partial to the hint of a scan that failed at an unavailable shard.
 func SuggestPartial(ctx context.Context, env *cmdenv.Env, err error) error {
 	failed, is := errors.AsType[*client.Error](err)

@@ -39,6 +39,7 @@ type site struct {
 	cluster *nodetest.Cluster
 	kv      *client.Client
 	home    string
+	certs   string      // the directory of kvctl's user; may be empty
 	clock   clock.Clock // of kvctl; may be nil
 }
 
@@ -74,7 +75,7 @@ func (s site) outputs(ctx context.Context, code int, stdin string, args ...strin
 		Args: append(args, "--endpoints", s.cluster.Servers[0].Address()), Dial: s.cluster.Dial, Clock: s.clock,
 		Stdin: strings.NewReader(stdin), Stdout: &stdout, Stderr: &stderr,
 		Getenv: func(name string) string {
-			return map[string]string{"HOME": s.home, "RINGFORT_CONFIG": s.home + "/config.json"}[name]
+			return map[string]string{"HOME": s.home, "RINGFORT_CONFIG": s.home + "/config.json", "RINGFORT_CERTS": s.certs}[name]
 		},
 	}); got != code {
 		s.Errorf("%q: exit code %d, want %d:\n%s", args, got, code, &stderr)

@@ -1,11 +1,8 @@
 package commands
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
@@ -19,7 +16,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/cli"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/internal/testing/testcert"
@@ -74,104 +70,106 @@ func TestBK5_TheSumsOfABankHoldInConsistentExports(t *testing.T) {
 		}
 		states, torn := make(map[string]bool), 0
 		for range 100 {
-			export := s.kvctl("export", "--consistent", "account/")
+			export := s.kvctl("export", "account/")
 			if !balances(export) {
 				t.Fatalf("the sum has changed:\n%s", export)
 			}
 			states[export] = true
 		}
 		for range 20 {
-			if !balances(s.kvctl("export", "account/")) {
+			if !balances(s.kvctl("export", "--piecewise", "account/")) {
 				torn++
 			}
 		}
-		t.Logf("100 consistent exports had %d states; %d of 20 ordinary exports were torn", len(states), torn)
+		t.Logf("100 consistent exports had %d states; %d of 20 piecewise exports were torn", len(states), torn)
 		if len(states) < 50 || torn == 0 {
 			t.Error("there were too few transfers to prove anything")
 		}
 	})
 }
 
-func TestAConsistentExportHasTheRecordsOfAnOrdinaryOne(t *testing.T) {
+// siteWithBackupUser also returns the flag of a user who may only make backups, and so exports from a cut.
+func siteWithBackupUser(t *testing.T, o nodetest.Options) (_ site, asBackupUser string) {
+	o.Certs = testcert.Dir(t, []string{"n1.test", "n2.test", "n3.test"}, []string{nodetest.Root, "ann"})
+	s := site{T: t, cluster: nodetest.Start(t, o), home: t.TempDir(), certs: filepath.Join(o.Certs, nodetest.Root)}
+	for _, command := range []string{"role set r --may backup", "user set ann --roles r", "access enforce"} {
+		s.kvctl(strings.Fields(command)...)
+	}
+	return s, "--certs=" + filepath.Join(o.Certs, "ann")
+}
+
+func TestAllKindsOfExportHaveTheSameRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, other := newSite(t, 3), newSite(t, 1)
+		s, fromCut := siteWithBackupUser(t, nodetest.Options{Nodes: 1, Shards: 3})
+		other := newSite(t, 1)
 		s.load(exit.OK, everyType)
 		s.load(exit.OK, longList("long", 700), "--database", "1") // more than one response
 		for _, selection := range []string{"", "s", "none", "~", "--from i --to t", "--from t", "--database 0", "--database 1", "lo --database 1", "ff --hex --database 15"} {
 			export := func(flag string) string {
 				return remainingTTL.ReplaceAllString(s.kvctl(strings.Fields("export "+flag+selection)...), "hour")
 			}
-			if got, want := export("--consistent "), export(""); got != want {
-				t.Errorf("%q: got\n%.500s, want\n%.500s", selection, got, want)
+			want := export("--piecewise ")
+			for _, flag := range []string{"", "--consistent ", fromCut + " "} {
+				if got := export(flag); got != want {
+					t.Errorf("%q: got\n%.500s, want\n%.500s", flag+selection, got, want)
+				}
 			}
 		}
 		file := filepath.Join(t.TempDir(), "all.ndjson.gz")
-		_, report := s.outputs(t.Context(), exit.OK, "", "export", "--consistent", "--report", "--file", file)
+		s.kvctl("export", "--file", file)
 		other.kvctl("import", file)
 		other.wantLines(s.kvctl("export"))
 
-		_, text, _ := strings.Cut(report, "token: ")
-		token, err := client.ParseToken(strings.TrimSpace(text))
-		s.must(nil, err)
-		s.kvctl("put", "later", "v")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		var changed []string
-		for changes := range s.kv.Watch(ctx, client.All(), client.From(token), client.AnyType()) {
-			for _, e := range changes.Events {
-				changed = append(changed, e.Key)
-			}
-		}
-		if fmt.Sprint(changed) != "[later]" {
-			t.Errorf("the changes after the export's token are %q", changed)
-		}
+		kinds := []string{"--piecewise=false", fromCut}
+		for _, kind := range kinds {
+			_, report := s.outputs(t.Context(), exit.OK, "", "export", "--report", kind)
+			_, token, _ := strings.Cut(report, "token: ")
+			s.kvctl("put", "later", "v")
+			s.wantStdout("put\tlater\tv\n", "watch", "--prefix", "--token", strings.TrimSpace(token), "--until", "now")
 
-		s.must(s.kv.Put(t.Context(), "expired", nil, client.WithTTL(time.Millisecond)))
-		time.Sleep(2 * time.Millisecond) // but not yet deleted
-		s.wantStderr(exit.OK, "no key starts with", "export", "--consistent", "expired")
+			s.kvctl("put", "expired", "v", "--ttl", "1ms")
+			time.Sleep(2 * time.Millisecond) // but not yet deleted
+			s.wantStderr(exit.OK, "no key starts with", "export", "expired", kind)
+			time.Sleep(5 * time.Second) // its removal is a change
+		}
 		s.wantStderr(exit.Usage, "cannot be used together", "export", "--consistent", "--partial")
 		s.load(exit.Usage, `{"key":"half","list":["a"],"more":true}`)
-		s.wantStderr(exit.Conflict, `"half"`, "export", "--consistent")
+		for _, kind := range kinds {
+			s.wantStderr(exit.Conflict, `"half"`, "export", kind)
+		}
 	})
 }
 
-// stallExport starts a consistent export of two shards, whose reader pauses within the first. finish reads the rest.
-func (s site) stallExport() (finish func(code int) string) {
+// stallExport starts an export of two shards, whose reader pauses within the first. finish reads the rest.
+func (s site) stallExport(flags ...string) (finish func(code int) string) {
 	s.load(exit.OK, longList("{bar}first", 100)+`{"key":"{foo}last","value":"old","ttl_ms":3600000}`)
-	r, w := io.Pipe()
-	var stderr bytes.Buffer
-	exit := make(chan int, 1)
-	go func() {
-		defer w.Close()
-		exit <- cli.Run(s.Context(), cli.System{
-			Args: []string{"export", "--consistent", "--endpoints", s.cluster.Servers[0].Address()}, Dial: s.cluster.Dial,
-			Stdout: w, Stderr: &stderr, Getenv: func(name string) string { return map[string]string{"HOME": s.home}[name] },
-		})
-	}()
-	s.must(r.Read(make([]byte, 1)))
+	rest := s.stall(append([]string{"export"}, flags...)...)
 	return func(code int) string {
 		s.Helper()
-		rest, err := io.ReadAll(r)
-		if got := <-exit; got != code || err != nil {
-			s.Errorf("exit code %d, want %d: %v\n%s", got, code, err, &stderr)
-		}
-		return "{" + string(rest)
+		stdout, _ := rest(code)
+		return stdout
 	}
 }
 
 func TestBK5_ASlowExportKeepsItsMomentAndDelaysNoBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, 2)
-		finish := s.stallExport()
-		s.kvctl("put", "{foo}last", "new")
-		s.must(nil, s.cluster.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 60e6}))
-		time.Sleep(150 * time.Second)
-		if status, _ := s.cluster.Backups(); status.GetProgress().GetLast() == nil || len(status.GetProgress().GetFailures()) > 0 {
-			t.Errorf("the schedule during an export: %v", status)
-		}
-		s.wantStderr(exit.Conflict, "only one consistent export", "export", "--consistent", "--timeout", "5s")
-		if got := remainingTTL.ReplaceAllString(finish(exit.OK), "hour"); !strings.HasSuffix(got, `"value":"old",hour`+"\n") {
-			t.Errorf("the export ends with %s", got[len(got)-100:])
+		s, fromCut := siteWithBackupUser(t, nodetest.Options{Nodes: 1, Shards: 2})
+		s.load(exit.OK, numberedRecords(2000)) // too many for a single request
+		for _, kind := range []string{"--piecewise=false", fromCut} {
+			finish := s.stallExport(kind)
+			s.kvctl("put", "{foo}last", "new")
+			s.wantStderr(exit.OK, "records", "export", "--timeout", "5s")
+			s.must(nil, s.cluster.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: 60e6}))
+			time.Sleep(7 * time.Minute)
+			if status, _ := s.cluster.Backups(); status.GetProgress().GetLast() == nil || len(status.GetProgress().GetFailures()) > 0 {
+				t.Errorf("the schedule during an export: %v", status)
+			}
+			if kind == fromCut {
+				s.wantStderr(exit.Conflict, "only one consistent export", "export", fromCut, "--timeout", "5s")
+			}
+			if got := remainingTTL.ReplaceAllString(finish(exit.OK), "hour"); !strings.Contains(got, `last","value":"old",hour`+"\n") {
+				t.Errorf("the export with %s lacks the old value with its TTL", kind)
+			}
 		}
 	})
 }
@@ -205,7 +203,7 @@ func TestBK5_AnExportAndABackupCanStartTogether(t *testing.T) {
 func TestBK5_AnExportThatLosesItsSnapshotFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disk *quotafs.FS
-		s := siteOf(t, nodetest.Options{Nodes: 1, Shards: 2,
+		s, fromCut := siteWithBackupUser(t, nodetest.Options{Nodes: 1, Shards: 2,
 			Configure: func(_ int, c *config.Config) { c.LowSpace, c.BallastSize = 16<<20, 1<<20 },
 			WrapDisk: func(_ int, fs vfs.FS) vfs.FS {
 				var err error
@@ -216,18 +214,19 @@ func TestBK5_AnExportThatLosesItsSnapshotFails(t *testing.T) {
 				return disk
 			},
 		})
-		finish := s.stallExport()
+		finish := s.stallExport(fromCut)
 		s.must(nil, s.cluster.Servers[0].Stop())
 		s.must(nil, s.cluster.Servers[0].Start())
 		s.load(exit.Usage, finish(exit.Unavailable))
 
-		finish = s.stallExport()
+		finish = s.stallExport(fromCut)
 		disk.FillUp(12 << 20)
 		time.Sleep(30 * time.Second)
 		if !strings.Contains(finish(exit.Unavailable), "snapshot was released") {
 			t.Error("a stalled export kept its snapshot on a low disk")
 		}
-		s.wantStderr(exit.NoSpace, "omit --consistent", "export", "--consistent")
+		s.wantStderr(exit.NoSpace, "free disk space", "export", fromCut)
+		s.wantStderr(exit.OK, "records", "export")
 	})
 }
 
@@ -245,11 +244,13 @@ func TestPermissionsOfConsistentExportsAndRestoresUnderAnotherName(t *testing.T)
 		s.wantStderr(exit.Unauthenticated, "nothing was written", as("ann", "backup restore --prefix a/ --into-prefix b/ --from", dir)...)
 		s.wantStderr(exit.OK, "1 records", as("ann", "backup restore --prefix a/ --into-prefix old/ --from", dir)...)
 
-		export := as("ann", "export --consistent old/")
-		s.wantStderr(exit.Unauthenticated, "--may backup", export...)
-		s.kvctl(as(nodetest.Root, "role set r --may view --read-all")...)
-		s.wantStderr(exit.Unauthenticated, "--may backup", export...)
+		s.wantStderr(exit.OK, "1 records", as("ann", "export old/")...)
+		export := as("ann", "export a/")
+		s.wantStderr(exit.Unauthenticated, "denied", export...)
+		s.kvctl(as(nodetest.Root, "role set r --may view")...)
+		s.wantStderr(exit.Unauthenticated, "denied", export...)
 		s.kvctl(as(nodetest.Root, "role set r --may backup")...)
 		s.wantStderr(exit.OK, "1 records", export...)
+		s.wantStderr(exit.Unauthenticated, "denied", append(export, "--piecewise")...)
 	})
 }

@@ -145,8 +145,8 @@ func TestI5_AnImportDoesNotReviveExpiredKeys(t *testing.T) {
 {"key":"queue","list":["b"],"offset":1,"ttl_ms":60000}
 `
 	for name, export := range map[string]func(site) string{
-		"export":     func(s site) string { return s.kvctl("export") },
-		"consistent": func(s site) string { return s.kvctl("export", "--consistent") },
+		"export":    func(s site) string { return s.kvctl("export") },
+		"piecewise": func(s site) string { return s.kvctl("export", "--piecewise") },
 		"older export": func(site) string {
 			return fmt.Sprintf("{\"export\":{\"format\":1,\"time\":%q}}\n%s{\"end\":{\"records\":4}}\n", time.Now().Format(time.RFC3339), keys)
 		},

@@ -42,7 +42,7 @@ func (s site) wantStdout(want string, args ...string) {
 
 func TestRG7_ALaterPageWaitsForAStalledNode(t *testing.T) {
 	firstPage := func(s site) string {
-		_, report := s.outputs(s.Context(), exit.OK, "", "scan", "p/", "--limit", "1", "--consistent", "--report")
+		_, report := s.outputs(s.Context(), exit.OK, "", "scan", "p/", "--limit", "1", "--report")
 		_, token, _ := strings.Cut(report, "token: ")
 		return token
 	}

@@ -119,6 +119,6 @@ func TestSizesIncludeCollections(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", command, got, want)
 			}
 		}
-		o.expect(exit.Usage, "count --bytes --consistent")
+		o.expect(exit.Usage, "count --bytes --position AQ")
 	})
 }
