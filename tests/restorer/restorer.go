@@ -161,5 +161,5 @@ func (r *Restorer) count(ctx context.Context, slots shardmap.Arc) (uint64, error
 		return 0, err
 	}
 	defer kv.Close() // it has written nothing
-	return kv.Count(ctx, client.All().InSlots(slots))
+	return kv.Count(ctx, client.All().InSlots(slots), client.Piecewise())
 }

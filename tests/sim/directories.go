@@ -123,7 +123,7 @@ func rangeDemands(kv *client.Client, prefix string) map[string]func(context.Cont
 	}
 	return map[string]func(context.Context) error{
 		"a Count": func(ctx context.Context) error {
-			_, err := kv.Count(ctx, keys, client.Consistent())
+			_, err := kv.Count(ctx, keys)
 			return err
 		},
 		"a View": func(ctx context.Context) error { return kv.View(ctx, scan) },

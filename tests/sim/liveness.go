@@ -60,7 +60,7 @@ func (s *scenario) runLiveness() error {
 		return err
 	}
 	defer hasty.Close()
-	_, _ = hasty.GetMany(l.ctx, l.keyPerShard("failover/"), client.ReadTimeout(hastyDeadline)) // it only has to connect
+	_, _ = hasty.GetMany(l.ctx, l.keyPerShard("failover/"), client.ReadTimeout(hastyDeadline), client.Piecewise()) // it only has to connect
 	if l.plan.Pressure == backlog {
 		l.buildBacklog()
 	}

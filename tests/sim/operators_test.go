@@ -527,7 +527,7 @@ func (o *operators) checkWestKeys() {
 		o.Fatal("the client of west has never been served")
 	}
 	o.must(o.west.use(o.Context(), func(kv *client.Client) (errs error) {
-		results, _ := kv.GetMany(o.Context(), keys) // each result has its error
+		results, _ := kv.GetMany(o.Context(), keys, client.Piecewise()) // each result has its error
 		for _, result := range results {
 			errs = errors.Join(errs, result.Err)
 		}

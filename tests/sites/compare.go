@@ -25,7 +25,7 @@ type Contents map[string]string
 // Read returns all keys, except those that expire during a test. It rounds the TTLs, which a restore shifts.
 func Read(ctx context.Context, kv *client.Client) (Contents, error) {
 	all := make(Contents)
-	for item, err := range kv.Scan(ctx, client.All(), client.AnyType(), client.BySlot()) {
+	for item, err := range kv.Scan(ctx, client.All(), client.AnyType(), client.BySlot(), client.Piecewise()) {
 		if err != nil {
 			return nil, err
 		}

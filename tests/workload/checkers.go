@@ -150,7 +150,7 @@ func (r Run) of(workload string) (items []history.Item) {
 // Final reads every key that there is. It comes after every workload has settled.
 func Final(ctx context.Context, w *World) ([]history.Item, error) {
 	var items []history.Item
-	for item, err := range w.Clients[0].Scan(ctx, client.All(), client.BySlot(), client.AnyType()) {
+	for item, err := range w.Clients[0].Scan(ctx, client.All(), client.BySlot(), client.AnyType(), client.Piecewise()) {
 		if err != nil {
 			return nil, err
 		}

@@ -41,10 +41,25 @@ func (b *crossBank) Work(w *World, stop <-chan struct{}) {
 			k.do(history.Op{Kind: history.Txn, Key: key, Leaves: []history.Leaf{{Kind: history.Add, Key: key}}}, k.addLeaf)
 		case n < 8:
 			k.do(readsOf(k.someOf(crossAccounts, 1)...), readValues(k.readSingly))
-		default:
+		case n < 9:
 			k.do(readsOf(crossAccounts...), readValues(k.atomicReader()))
+		default:
+			k.do(readsOf(crossAccounts...), readValues(k.scanAccounts))
 		}
 	})
+}
+
+// scanAccounts is a reader of all accounts, in either order.
+func (k *worker) scanAccounts(ctx context.Context, _ []string) (map[string]client.OpResult, error) {
+	order := []client.ScanOption{client.ByKey(), client.BySlot()}[k.rng.IntN(2)]
+	held := make(map[string]client.OpResult)
+	for item, err := range k.client.Scan(ctx, client.Prefix(CrossBankPrefix), order) {
+		if err != nil {
+			return nil, err
+		}
+		held[item.Key] = client.OpResult{Found: true, Value: item.Value, Version: item.Version}
+	}
+	return held, nil
 }
 
 // transferAmong has one account pay one to three others.

@@ -78,7 +78,7 @@ func (d directory) consistent(r *history.Range, opts ...client.ScanOption) []cli
 	if d.rng.IntN(3) == 0 {
 		opts = append(opts, client.FromFollower())
 	}
-	return append(scanOptions(r, opts...), client.Consistent())
+	return scanOptions(r, opts...)
 }
 
 // linger lets a token age, sometimes enough for a split or a loss of history. It reports whether the

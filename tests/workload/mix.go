@@ -91,7 +91,7 @@ func (m Mix) Check(ctx context.Context, l *Load, c *client.Client) error {
 		return errors.New("no write was acknowledged")
 	}
 	var final []history.Item
-	for item, err := range c.Scan(ctx, client.Prefix(m.Prefix), client.BySlot()) {
+	for item, err := range c.Scan(ctx, client.Prefix(m.Prefix), client.BySlot(), client.Piecewise()) {
 		if err != nil {
 			return err
 		}

@@ -232,7 +232,7 @@ func (o *Origin) keepExpiring(k *worker) {
 // readExpiring takes a lease on the current key, and checks the previous one.
 func (o *Origin) readExpiring(ctx context.Context, h Holder) {
 	n := o.expired.Load()
-	results, _ := h.GetMany(ctx, []string{expiringKey(n - 1), expiringKey(n)})
+	results, _ := h.GetMany(ctx, []string{expiringKey(n - 1), expiringKey(n)}, client.Piecewise())
 	if gone := results[0]; gone.Err == nil {
 		o.fail(fmt.Errorf("CL9: the %v served %s after it had expired", gone.Item.Served.By, gone.Item.Key))
 	}

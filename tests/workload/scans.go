@@ -93,13 +93,19 @@ func (k *worker) scan(ctx context.Context, op *history.Op) error {
 	if k.id%2 == 0 {
 		opts = append(opts, client.Parallel())
 	}
+	piecewise := k.rng.IntN(2) == 0
+	if piecewise {
+		opts = append(opts, client.Piecewise())
+	}
 	for item, err := range k.client.Scan(ctx, client.Range(op.From, op.To), opts...) {
 		if err != nil {
 			return err
 		}
 		op.Items = append(op.Items, history.Item{Shard: k.ShardOf(item.Key), Key: item.Key, Value: string(item.Value), Version: item.Version})
 	}
-	op.Resumed = report.Resumed
+	if piecewise { // any other scan shows one moment, even if it was interrupted
+		op.Resumed = report.Resumed
+	}
 	return nil
 }
 

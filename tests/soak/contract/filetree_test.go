@@ -212,7 +212,7 @@ func listInPages(ctx context.Context, files *tree.Tree, dir string, limit int) (
 func scanInPages(ctx context.Context, cl *client.Client, prefix string, limit int) (treeState, error) {
 	var first client.ScanReport
 	entries, last := treeState{}, ""
-	opts := []client.ScanOption{client.Consistent(), client.WithReport(&first)}
+	opts := []client.ScanOption{client.WithReport(&first)}
 	for asked := 0; len(entries) == asked; asked += limit {
 		for item, err := range cl.Scan(ctx, client.Prefix(prefix), append(opts, client.Limit(limit))...) {
 			if err != nil {

@@ -72,7 +72,7 @@ func (b rangeBench) listings(count int) {
 			return callers{count: count, call: list}, callers{}
 		}}
 	}
-	compare(b.T, b.tag, *benchDuration, listing("ordinary"), listing("consistent", client.Consistent()))
+	compare(b.T, b.tag, *benchDuration, listing("piecewise", client.Piecewise()), listing("default"))
 }
 
 // creates fills a directory that rivals try to remove. It has a file from the start, so they never may.
@@ -166,7 +166,7 @@ func (b rangeBench) busyRange(write func(prefix string, n int) error) {
 		}}
 	}
 	scan := func(prefix string) error {
-		return drain(b.rival.Scan(b.Context(), client.Prefix(prefix), client.Consistent()), busyKeys)
+		return drain(b.rival.Scan(b.Context(), client.Prefix(prefix)), busyKeys)
 	}
 	update := func(prefix string) error {
 		return b.rival.Update(b.Context(), func(tx *client.Tx) error {

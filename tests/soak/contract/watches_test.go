@@ -280,8 +280,7 @@ func (v *watcher) slow(ctx context.Context, large bool, options ...client.WatchO
 }
 
 // scan takes what there is now, and returns the position from which a watch goes
-// on. An interrupted one does not tell where each part was read, so that the watch
-// may repeat what it has shown: it is made again.
+// on. It starts again if a crash has ended the scan.
 func (v *watcher) scan(ctx context.Context, cl *client.Client) (client.Token, error) {
 	for {
 		var report client.ScanReport
@@ -297,7 +296,7 @@ func (v *watcher) scan(ctx context.Context, cl *client.Client) (client.Token, er
 		switch {
 		case ctx.Err() != nil:
 			return client.Token{}, ctx.Err()
-		case failed != nil || report.Resumed > 0:
+		case failed != nil:
 			continue
 		}
 		v.view.forget(func(string) bool { return true })

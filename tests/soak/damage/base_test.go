@@ -205,7 +205,7 @@ func (b *base) readAll(cl *client.Client, timeout time.Duration) (unanswered int
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	keys := slices.Sorted(maps.Keys(b.want))
-	results, _ := cl.GetMany(ctx, keys) // every key has an error of its own
+	results, _ := cl.GetMany(ctx, keys, client.Piecewise()) // every key has an error of its own
 	for i, r := range results {
 		want := b.want[keys[i]]
 		switch {

@@ -104,7 +104,7 @@ func (d *dataset) overwrite(ctx context.Context, c *client.Client, n int, nonce 
 // check reads all keys, and ends the test if one is missing, damaged or older than acknowledged.
 func (d *dataset) check(t *testing.T, c *client.Client) {
 	found := make([]bool, len(d.versions))
-	for item, err := range c.Scan(t.Context(), client.Prefix(dataPrefix), client.BySlot()) {
+	for item, err := range c.Scan(t.Context(), client.Prefix(dataPrefix), client.BySlot(), client.Piecewise()) {
 		harness.Check(t, err)
 		n, err := strconv.Atoi(strings.TrimPrefix(item.Key, dataPrefix))
 		harness.Check(t, err)
