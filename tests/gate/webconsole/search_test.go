@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -198,15 +199,22 @@ func TestUI1_SearchesCountsAndHintsCoverOnlyReadableKeys(t *testing.T) {
 func TestUI8_NoWriterWaitsForAPageOfKeys(t *testing.T) {
 	options := nodetest.Options{Nodes: 3, Shards: 4, Latency: time.Millisecond, Configure: nodetest.WithAdmin}
 	withCluster(t, options, func(t *testing.T, c cluster, b *browser) {
+		kv, err := client.Open(t.Context(), c.Servers[0].Address(), client.WithDialer(c.Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer kv.Close()
 		var writers sync.WaitGroup
 		var stop atomic.Bool
 		defer writers.Wait()
 		defer stop.Store(true)
 		for w := range 8 {
-			writer := c.browser(w % 3)
 			writers.Go(func() {
 				for !stop.Load() {
-					writer.put(fmt.Sprint("busy/", w), "v")
+					if _, err := kv.Put(t.Context(), fmt.Sprint("busy/", w), nil); err != nil {
+						t.Error(err)
+						return
+					}
 				}
 			})
 		}
