@@ -97,6 +97,21 @@ func (s Set) Covers(r Range) bool {
 	return false
 }
 
+// Overlaps reports whether two sets may have a common key.
+func (s Set) Overlaps(other Set) bool { return s.beginsIn(other) || other.beginsIn(s) }
+
+// beginsIn reports whether one of the ranges overlaps a range of the other set that begins no later.
+func (s Set) beginsIn(other Set) bool {
+	for _, n := range s.nodes {
+		for i := range other.Spanning([]byte(n.From)) {
+			if s.ranges[n.index].Overlaps(other.ranges[i]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Depth returns the most ranges whose bounds include one key, but at most limit.
 func (s Set) Depth(limit int) (depth int) {
 	for _, n := range s.nodes {

@@ -26,6 +26,11 @@ func TestASetAgreesWithItsRanges(t *testing.T) {
 			}
 			ranges[i] = Range{Database: database.Number(rng.IntN(2)), From: a, To: b, Slots: shardmap.Arc{To: shardmap.Slots >> rng.IntN(2)}}
 		}
+		some, others := ranges[:len(ranges)/4], ranges[len(ranges)/4:len(ranges)/2]
+		overlapsOthers := func(r Range) bool { return slices.ContainsFunc(others, r.Overlaps) }
+		if got := NewSet(some).Overlaps(NewSet(others)); got != slices.ContainsFunc(some, overlapsOthers) {
+			t.Fatalf("%#v and %#v: %t", some, others, got)
+		}
 		set, key := NewSet(ranges), database.Number(rng.IntN(2)).Store([]byte(text()+"a"))
 		spanning := slices.Collect(set.Spanning(key))
 		for i, r := range ranges {

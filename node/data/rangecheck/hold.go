@@ -27,6 +27,9 @@ const maxDrain = holds.MaxHold / 2
 // expired or ctx has ended. The request must name its user.
 func (c *Checker) Hold(ctx context.Context, req *kvv1.HoldRequest, granted func() error) error {
 	r := holdRequestOf(req)
+	if err := c.opts.Holds.AwaitRest(ctx, r); err != nil {
+		return err
+	}
 	endTurn, err := c.awaitTurn(ctx, req, r)
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ const (
 
 	// recoveryFactor leaves three quarters of the time to the writers.
 	recoveryFactor = 3
-	// shortReadFactor leaves them seven eighths beside snapshots, whose callers wait little even so.
+	// shortReadFactor leaves them seven eighths beside short reads, whose callers wait little even so.
 	shortReadFactor = 7
 )
 

@@ -147,10 +147,21 @@ func TestRG4_BusyRangesShareTheirDelays(t *testing.T) {
 
 func TestRG4_ShortReadsTakeAnEighthOfTheTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var n busyNode
-		took := inLoops(1, 20*time.Second, func(int) { n.hold("a", 0, 5*time.Millisecond) })
-		if n.delayed < took/9 || n.delayed > took/7 {
-			t.Errorf("writes have waited for %v of %v", n.delayed, took)
+		const length = 5 * time.Millisecond
+		var table Table
+		var waited time.Duration
+		r := NewRequest("", 0, only("a"))
+		r.Usual.Length = length
+		took := inLoops(1, 20*time.Second, func(int) {
+			if h, err := table.Place(r); err == nil {
+				time.AfterFunc(length, h.Release)
+			}
+			wait := writeFor(&table, 0, "a", 0) // it takes no time, and so regains no patience
+			waited += wait
+			time.Sleep(length - wait)
+		})
+		if waited < took/9 || waited > took/7 {
+			t.Errorf("writes have waited for %v of %v", waited, took)
 		}
 	})
 }

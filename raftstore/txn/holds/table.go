@@ -28,10 +28,12 @@ type Table struct {
 
 	mu      sync.Mutex
 	holds   []*Hold
+	resting []*Hold // readers' holds that have just ended
 	weight  int
 	budgets map[string]*budget // by user
 	readers budget             // of all holds without an ID
-	writes  *Write             // a linked list, so that entering allocates nothing
+	waits   waitAccounts
+	writes  *Write // a linked list, so that entering allocates nothing
 }
 
 // Hold delays the new writes in some ranges.
@@ -42,6 +44,8 @@ type Hold struct {
 	ranges                  keyrange.Set
 	weight                  int
 	placement               string
+	began                   time.Time
+	unfunded                bool // it ends when it would be charged
 	drained, charged, ended chan struct{}
 
 	// The table's mutex guards the rest.
@@ -49,6 +53,7 @@ type Hold struct {
 	earlier  int     // writes in flight that began before it
 	delaying bool
 	expiry   *time.Timer
+	restEnd  time.Time // of a reader's hold; it does not change once ended is closed
 }
 
 // Place starts a hold, or returns an Overloaded error that says when to try again.
@@ -67,6 +72,9 @@ func (t *Table) Place(r *Request) (*Hold, error) {
 		common, commonWait := t.readers.readerShareFor(r.Usual, now)
 		h.shares = append(h.shares, common)
 		wait = max(wait, commonWait)
+		if wait > 0 && laneOf(r.Usual) == shortLane { // it probably needs no budget, and other ranges may have spent that
+			h.unfunded, wait = true, 0
+		}
 	}
 	if b.weight+h.weight > maxUserWeight || t.weight+h.weight > maxNodeWeight {
 		wait = max(wait, retryAfter)
@@ -83,6 +91,7 @@ func (t *Table) Place(r *Request) (*Hold, error) {
 	if h.earlier == 0 {
 		close(h.drained)
 	}
+	h.began = now
 	h.expiry = time.AfterFunc(MaxHold, h.Release)
 	t.holds = append(t.holds, h)
 	t.weight += h.weight
@@ -122,13 +131,17 @@ func (t *Table) Charge(placement string) {
 	for _, h := range t.holds {
 		if placement != "" && h.placement == placement {
 			h.charge()
+			return
 		}
 	}
 }
 
 // charge requires the table's mutex, and a hold that has not ended.
 func (h *Hold) charge() {
-	if h.delaying {
+	if h.unfunded {
+		h.end()
+	}
+	if h.delaying || h.unfunded {
 		return
 	}
 	h.delaying = true
@@ -154,12 +167,16 @@ func (h *Hold) hasEnded() bool { return h.expiry == nil }
 
 // Release ends the hold. It may be called again.
 func (h *Hold) Release() {
-	t := h.table
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if h.hasEnded() {
-		return
+	h.table.mu.Lock()
+	defer h.table.mu.Unlock()
+	if !h.hasEnded() {
+		h.end()
 	}
+}
+
+// end requires the table's mutex.
+func (h *Hold) end() {
+	t := h.table
 	h.expiry.Stop()
 	h.expiry = nil
 	if h.delaying {
@@ -171,6 +188,9 @@ func (h *Hold) Release() {
 	t.weight -= h.weight
 	t.holds = slices.DeleteFunc(t.holds, func(other *Hold) bool { return other == h })
 	t.active.Store(len(t.holds) > 0)
+	if h.id == 0 {
+		t.beginRest(h)
+	}
 	close(h.ended)
 }
 

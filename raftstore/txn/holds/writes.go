@@ -16,6 +16,8 @@ type Write struct {
 	ops        []state.Op // nil outside the table
 	prev, next *Write
 	awaitedBy  []*Hold
+	repays     *waitAccount // nil if that was empty, so that most writes need not read the clock
+	entered    time.Time
 }
 
 // Covers reports whether the operations would have to wait now.
@@ -26,40 +28,57 @@ func (t *Table) Covers(ops []state.Op) bool {
 }
 
 // TryEnter enters a write unless it has to wait.
-func (t *Table) TryEnter(w *Write, ops []state.Op) bool { return t.enterOrDelay(w, ops) == nil }
+func (t *Table) TryEnter(w *Write, ops []state.Op) bool {
+	h, _ := t.enterOrDelay(w, ops, 0)
+	return h == nil
+}
 
 // Await enters a write when no hold covers it, but at the latest after limit or MaxHold.
 func (t *Table) Await(w *Write, ops []state.Op, limit time.Duration) (waited time.Duration) {
-	h := t.enterOrDelay(w, ops)
+	h, patience := t.enterOrDelay(w, ops, 0)
 	if h == nil {
 		return 0
 	}
 	began, late := time.Now(), time.After(min(limit, MaxHold))
 	for h != nil {
+		var impatient <-chan time.Time
+		if patience > 0 {
+			impatient = time.After(patience)
+		}
+		since := time.Now()
 		select {
 		case <-h.ended:
-			h = t.enterOrDelay(w, ops)
+		case <-impatient:
 		case <-late:
-			t.Enter(w, ops)
+			t.enterLate(w, ops, min(time.Since(since), patience))
 			h = nil
+			continue
 		}
+		h, patience = t.enterOrDelay(w, ops, min(time.Since(since), patience))
 	}
 	waited = time.Since(began)
 	t.delay.Add(int64(len(ops)) * int64(waited))
 	return waited
 }
 
-// enterOrDelay enters a write, or returns a hold that is charged for its wait from now on.
-func (t *Table) enterOrDelay(w *Write, ops []state.Op) *Hold {
+// enterOrDelay enters a write, or returns a hold to wait for. That is charged for the wait from now on,
+// unless the write has patience left. spent is how much of its patience it has used since the last call.
+func (t *Table) enterOrDelay(w *Write, ops []state.Op, spent time.Duration) (h *Hold, patience time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	h := t.holdOn(ops)
-	if h == nil {
+	account := t.waits.of(w, ops)
+	account.spend(spent)
+	h = t.holdOn(ops)
+	switch {
+	case h == nil:
 		t.link(w, ops)
-	} else if takesTurns := w.Optimistic && h.id != 0 && h.owner == w.Owner; !takesTurns {
+	case h.id == 0 && account.patience() > 0:
+		return h, account.patience()
+	case h.id != 0 && w.Optimistic && h.owner == w.Owner: // they take turns
+	default:
 		h.charge()
 	}
-	return h
+	return h, 0
 }
 
 func (t *Table) holdOn(ops []state.Op) *Hold {
@@ -72,9 +91,12 @@ func (t *Table) holdOn(ops []state.Op) *Hold {
 }
 
 // Enter enters a write regardless of any hold. Those that still wait for earlier writes wait for it too.
-func (t *Table) Enter(w *Write, ops []state.Op) {
+func (t *Table) Enter(w *Write, ops []state.Op) { t.enterLate(w, ops, 0) }
+
+func (t *Table) enterLate(w *Write, ops []state.Op, spent time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.waits.of(w, ops).spend(spent)
 	for _, h := range t.holds {
 		if h.earlier > 0 && h.covers(ops) {
 			w.awaitedBy = append(w.awaitedBy, h)
@@ -90,6 +112,9 @@ func (t *Table) link(w *Write, ops []state.Op) {
 		w.next.prev = w
 	}
 	t.writes = w
+	if account := t.waits.of(w, ops); account.waited > 0 {
+		w.repays, w.entered = account, time.Now()
+	}
 }
 
 // Leave ends a write. It does nothing for one that has not entered.
@@ -109,6 +134,9 @@ func (t *Table) Detach(w *Write) (awaitedBy []*Hold) {
 	}
 	if w.next != nil {
 		w.next.prev = w.prev
+	}
+	if w.repays != nil {
+		w.repays.repay(time.Since(w.entered))
 	}
 	awaitedBy = w.awaitedBy
 	*w = Write{}
