@@ -58,6 +58,8 @@ type conn struct {
 	load     spread.Node
 	scanLoad spread.Node // apart from load, because scans take longer than gets
 
+	snapshots snapshotUses
+
 	// For readers without the lock; written under it.
 	phase   atomic.Int32
 	failed  atomic.Int32                    // tries in a row that came to nothing

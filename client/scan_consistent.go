@@ -21,7 +21,7 @@ func Consistent() ScanOption { return scanOption(func(c *scanConfig) { c.stated 
 // Use it with [StartAfter] for later pages. The zero Token starts a new listing.
 //
 // The nodes keep the snapshots of a scan that ends at its [Limit] or is left early. They last for a
-// minute after each page, and five minutes in all. If they are gone, or were kept for other keys, the
+// minute after each page. If they are gone, or were kept for other keys, the
 // scan fails with [ErrChanged] if any key that is still to come has changed.
 // With any other position, such as that of a [Piecewise] scan, the keys of earlier pages must be unchanged too.
 func At(t Token) ScanOption {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -44,8 +45,9 @@ func (c *Client) keeperOf(k keptSnapshot) *conn {
 	return nil
 }
 
-func (c *Client) releaseSnapshots(ctx context.Context, kept []keptSnapshot) {
-	c.releaseBriefly(ctx, kept, false)
+// releaseSnapshots follows a scan that leaves no later page. It does not wait.
+func (c *Client) releaseSnapshots(_ context.Context, kept []keptSnapshot) {
+	c.noteUses(kept, snapshotUse{release: true})
 }
 
 // spareSnapshots follows a last page, which its caller may still repeat.
@@ -103,6 +105,7 @@ func (s *scan) keptSources(kept []keptSnapshot, slots []shardmap.Arc, newSource 
 			sources = append(sources, src)
 		}
 	}
+	s.client.noteUses(kept, snapshotUse{reader: s.ctx})
 	for _, k := range kept {
 		there, elsewhere := divideSlots(slots, k.slots)
 		if node := s.client.keeperOf(k); node != nil {
@@ -136,21 +139,49 @@ func divideSlots(slots, among []shardmap.Arc) (inside, outside []shardmap.Arc) {
 	return inside, outside
 }
 
+// startsListing reports whether the source's next view is one that the token of the scan will name. Later
+// views have only the unread keys checked.
+func (src *scanSource) startsListing() bool {
+	return src.scan.keep != kvv1.Keep_KEEP_UNSPECIFIED && !src.started
+}
+
+// askToKeep lets a consistent scan return to its view after any interruption (RG10).
+func (src *scanSource) askToKeep(req *kvv1.NodeScanRequest) {
+	switch s := src.scan; {
+	case src.startsListing():
+		req.Keep = s.keep
+	case !s.consistent:
+		return
+	case src.oneBatch: // the last page of the stream is not that of the source
+		req.Keep = kvv1.Keep_KEEP_RANGE
+	default:
+		req.KeepIfUnfinished = true
+	}
+	req.OnBehalfOf = clienthooks.ActingUser(src.scan.ctx)
+}
+
 // noteSnapshot takes the ID in a first page. It reports whether the stream shows a snapshot that was
 // opened before, and so needs no check of its own (RG6).
 func (src *scanSource) noteSnapshot(p *kvv1.NodeScanPage) (known bool) {
 	s, id := src.scan, p.GetSnapshot()
 	known = id != 0 && id == src.snapshot
+	if known {
+		return true
+	}
+	if problem := p.GetSnapshotProblem(); problem != "" || src.snapshot != 0 {
+		s.loss = lossAt(src.node, problem)
+	}
 	switch {
-	case known:
-	case id != 0:
+	case !src.startsListing():
+	case id == 0:
+		s.notKept = &notKeptError{lossAt(src.node, p.GetSnapshotProblem()), src.node}
+	default:
 		node := string(src.node.name())
 		s.kept = append(s.kept, keptSnapshot{node[:min(len(node), nodePrefixBytes)], id, slices.Clone(src.slots)})
-	case src.snapshot != 0:
-		s.loss = lossAt(src.node, p.GetSnapshotProblem())
-	case s.keep != kvv1.Keep_KEEP_UNSPECIFIED && !src.started:
-		s.notKept = &notKeptError{lossAt(src.node, p.GetSnapshotProblem()), src.node}
+	}
+	if id != 0 && s.consistent {
+		src.node.noteUse(snapshotUse{id: id, reader: s.ctx, release: !src.startsListing()})
 	}
 	src.snapshot = id
-	return known
+	return false
 }

@@ -13,7 +13,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client/internal/scanpool"
-	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -123,9 +122,7 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 	if s.bySlot {
 		req.BySlot, req.Elements, req.Summing = true, s.elements, s.sums
 	}
-	if !src.started && s.keep != kvv1.Keep_KEEP_UNSPECIFIED {
-		req.Keep, req.OnBehalfOf = s.keep, clienthooks.ActingUser(s.ctx)
-	}
+	src.askToKeep(req)
 	if !src.oneBatch && !s.count && req.Summing == nil {
 		likely := likelyItems(req.Limit, float64(slotCount(src.slots))/float64(s.keys.arc().Len()))
 		req.FirstPageItems = uint32(min(cmp.Or(likely, scanpool.PageItems), scanpool.PageItems))
@@ -167,7 +164,7 @@ func likelyItems(limit uint64, fraction float64) uint64 {
 // receivePage takes in the next page and returns how many keys it counted.
 func (src *scanSource) receivePage(also func([]*scanSource)) (uint64, error) {
 	p := new(kvv1.NodeScanPage)
-	if err := src.borrowed.Receive(src.scan.ctx, p); err != nil {
+	if err := src.borrowed.Receive(p); err != nil {
 		if src.borrowed.Unconfirmed && src.idle.ctx.Err() == nil {
 			return 0, errStaleStream
 		}
@@ -184,7 +181,6 @@ func (src *scanSource) receivePage(also func([]*scanSource)) (uint64, error) {
 		src.pacer.End()
 	case p.GetPaced():
 		src.pacer = src.borrowed.Pace(len(p.Items))
-		src.keepRenewing()
 	}
 	if p.GetDone() && p.GetKeptOpen() {
 		src.borrowed.Release()

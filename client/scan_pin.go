@@ -32,19 +32,20 @@ func (src *scanSource) pinToNode() {
 	src.pin = newPin(src.node, s.silenceTimeout(), search)
 }
 
-// silenceTimeout leaves a scan without a deadline the time to report what has happened, and a listing
-// the time to start again.
+// silenceTimeout leaves a scan with a deadline the time to report what has happened, and a listing the time
+// to start again. Without one, it outlasts a stall of the client's timeout, as a piecewise scan would.
 func (s *scan) silenceTimeout() time.Duration {
 	deadline, hasDeadline := s.ctx.Deadline()
-	switch {
+	wait := s.client.cfg.timeout + recoveryTime
+	switch left := time.Until(deadline); {
 	case s.maxSilence != 0 || s.ofSnapshot:
 		return s.maxSilence
 	case hasDeadline && !s.at.IsZero():
-		return max(min(scanSilenceTimeout, time.Until(deadline)*2/3), time.Nanosecond)
+		wait = max(left*2/3, time.Nanosecond)
 	case hasDeadline:
-		return scanSilenceTimeout
+		wait = max(left-recoveryTime, minScanSilence)
 	}
-	return min(scanSilenceTimeout, s.client.cfg.timeout*4/5)
+	return min(wait, maxScanSilence)
 }
 
 // staysPinned reports whether the source should ask the same node again after a failure.
@@ -55,6 +56,9 @@ func (src *scanSource) staysPinned(kind kverr.Kind) bool {
 	}
 	if p.node.grade(src.scan.client.now()) >= health.Suspect { // so that a timeout names the node
 		src.retry.probe.lastErr = p.node.trouble()
+	}
+	if p.maxSilence > 0 && kind != kverr.Overloaded { // the pin bounds this wait, and a check needs time after it
+		*src.retry.lastProgress = src.scan.client.now()
 	}
 	named := src.snapshot != 0 && kind != kverr.Internal
 	if named {

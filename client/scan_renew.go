@@ -2,69 +2,115 @@ package client
 
 import (
 	"context"
-	"io"
+	"sync"
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
-// This file keeps the snapshot of a listing from expiring while a slow loop consumes a page. The client
-// reads ahead, so the node has seen the last read long before the loop asks for the next page (RG5).
+// This file renews the snapshots of running scans, however slow their loops are, and releases them
+// afterward (RG10). One request serves all scans of a node, and no scan waits for it.
 
-// renewalPeriod is a small part of the minute for which a node keeps an idle snapshot.
-const renewalPeriod = 5 * time.Second
+const (
+	// renewalPeriod is half of the shortest time for which a stopping node waits for an idle snapshot.
+	renewalPeriod  = 500 * time.Millisecond
+	renewalTimeout = 2 * time.Second
+	// renewalBatch keeps the snapshots of ended scans from displacing others at the node's limit.
+	renewalBatch = 64
+)
 
-// keepRenewing reads one key of the source's kept snapshot in each period, until the scan ends or the
-// node no longer has the snapshot.
-func (src *scanSource) keepRenewing() {
-	if src.snapshot == 0 {
-		return
-	}
-	s := src.scan
-	node := src.node
-	req := &kvv1.NodeScanRequest{
-		From: []byte(s.keys.from), To: []byte(s.keys.to), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
-		Level: kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE, ForCheck: true, KeysOnly: true, Limit: 1,
-	}
-	s.client.spawn(func() {
-		ticker := time.NewTicker(renewalPeriod)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-s.ctx.Done():
-				return
-			case <-s.client.closing:
-				return
-			case <-ticker.C:
-			}
-			if gone := node.renewSnapshot(s.ctx, req); gone {
-				return
-			}
-		}
-	})
+// snapshotUse is a reason to name a snapshot in a request to its node.
+type snapshotUse struct {
+	id      uint64
+	reader  context.Context // renews it until that ends; nil for a single request
+	release bool            // once the reader has ended
 }
 
-// renewSnapshot ignores failures, because the next renewal may succeed, and the next page reports a loss.
-func (n *conn) renewSnapshot(ctx context.Context, req *kvv1.NodeScanRequest) (gone bool) {
-	ctx, cancel := context.WithTimeout(ctx, renewalPeriod)
-	defer cancel()
-	service, err := n.awaitReady(ctx)
-	if err != nil {
-		return false
+// snapshotUses are those of one node. A goroutine runs while there are any.
+type snapshotUses struct {
+	mu    sync.Mutex
+	all   map[snapshotUse]struct{} // nil without the goroutine
+	added int                      // since the last request
+	full  chan struct{}
+}
+
+func (n *conn) noteUse(use snapshotUse) {
+	u := &n.snapshots
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.all == nil {
+		if !n.client.spawn(n.updateSnapshots) {
+			return
+		}
+		u.all, u.full = make(map[snapshotUse]struct{}), make(chan struct{}, 1)
 	}
-	stream, err := kvv1.NewRangesClient(service.channel).Scan(ctx)
-	if err != nil {
-		return false
+	if _, known := u.all[use]; !known {
+		u.all[use] = struct{}{}
+		u.added++
 	}
-	if err := stream.Send(req); err != nil && err != io.EOF {
-		return false
+	if u.added >= renewalBatch {
+		wake.Up(u.full)
 	}
-	page, err := stream.Recv()
-	if err != nil {
-		return false
+}
+
+// updateSnapshots ignores failures, because the next renewal may succeed, and snapshots also expire.
+func (n *conn) updateSnapshots() {
+	for full := n.snapshots.continues(); full != nil; full = n.snapshots.continues() {
+		select {
+		case <-time.After(renewalPeriod):
+		case <-full:
+		case <-n.ctx.Done():
+			return
+		}
+		req := n.snapshots.nextRequest()
+		if len(req.Renew)+len(req.Release) == 0 {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(n.ctx, renewalTimeout)
+		if service, err := n.awaitReady(ctx); err == nil {
+			_, _ = kvv1.NewSnapshotsClient(service.channel).Update(ctx, req)
+		}
+		cancel()
 	}
-	if page.GetDone() {
-		_, _ = stream.Recv() // the end follows at once, and a cancellation would count as a failed scan
+}
+
+// continues returns the channel that announces a full batch, or nil if the goroutine must end.
+func (u *snapshotUses) continues() <-chan struct{} {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if len(u.all) == 0 {
+		u.all, u.full = nil, nil
 	}
-	return page.GetSnapshot() != req.Snapshot
+	return u.full
+}
+
+func (u *snapshotUses) nextRequest() *kvv1.SnapshotUpdateRequest {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	req := new(kvv1.SnapshotUpdateRequest)
+	for use := range u.all {
+		reading := use.reader != nil && use.reader.Err() == nil
+		switch {
+		case reading, use.reader == nil && !use.release:
+			req.Renew = append(req.Renew, use.id)
+		case use.release:
+			req.Release = append(req.Release, use.id)
+		}
+		if !reading {
+			delete(u.all, use)
+		}
+	}
+	u.added = 0
+	return req
+}
+
+// noteUses is noteUse for each of the snapshots.
+func (c *Client) noteUses(kept []keptSnapshot, use snapshotUse) {
+	for _, k := range kept {
+		if n := c.keeperOf(k); n != nil {
+			use.id = k.id
+			n.noteUse(use)
+		}
+	}
 }

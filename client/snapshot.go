@@ -16,12 +16,12 @@ import (
 const snapshotCloseTimeout = time.Second
 
 // Snapshot reads some selections of keys as they were at one moment, whatever is written later.
-// It is safe for concurrent use, and lasts for five minutes unless it is closed.
+// It is safe for concurrent use, and lasts until it is closed or has not been read for five minutes.
 //
 // Each part of a snapshot is on one node. A read waits for a node that stalls, until the context's
-// deadline or the client's timeout, and can then be retried. A node loses its part if it restarts,
-// receives or drops a replica, or reaches a limit. A read of keys that have changed since then fails
-// with [ErrSnapshotGone], whose message names the cause.
+// deadline or the client's timeout, and can then be retried. A node that stops gracefully gives readers
+// some seconds to finish. It loses its part then, in a crash, or at a limit. A read of keys that have changed
+// since then fails with [ErrSnapshotGone], whose message names the cause.
 type Snapshot struct {
 	client     *Client
 	at         Token

@@ -34,7 +34,7 @@ type moment struct {
 // release does nothing for nil.
 func (m *moment) release(ctx context.Context, c *Client) {
 	if m != nil {
-		c.releaseSnapshots(ctx, m.token.kept)
+		c.releaseBriefly(ctx, m.token.kept, false)
 	}
 }
 
@@ -58,7 +58,7 @@ func (o *opening) try(ctx context.Context) (m *moment, err error) {
 	token.kept, token.consistent = s.kept, true
 	defer func() {
 		if m == nil {
-			o.client.releaseSnapshots(ctx, token.kept)
+			o.client.releaseBriefly(ctx, token.kept, false)
 		}
 	}()
 	if err != nil {

@@ -15,9 +15,12 @@ import (
 // This file keeps a read with the only node that has its snapshot (RG7, ADR 0107).
 
 const (
-	// scanSilenceTimeout is how long a consistent scan waits for a silent node before it tells its caller,
-	// who can then start again on other nodes.
-	scanSilenceTimeout = 8 * time.Second
+	// A consistent scan waits between minScanSilence and maxScanSilence for a silent node, as its deadline
+	// allows. A node that has heard nothing for the latter has dropped the snapshot.
+	minScanSilence = 8 * time.Second
+	maxScanSilence = time.Minute
+	// recoveryTime is what a scan needs after a stall, to connect again or to find that its keys have changed.
+	recoveryTime = 2 * time.Second
 	// viewSilenceTimeout is shorter, because a View can simply run again.
 	viewSilenceTimeout = 2 * time.Second
 	// maxSubstituteWait bounds a search for substitutes during which the node is not asked.
@@ -42,6 +45,7 @@ type pin struct {
 	maxSilence time.Duration // 0 waits for as long as the caller does
 	search     opening       // of the substitutes
 
+	failures   int
 	changed    bool // so there are no substitutes
 	substitute *moment
 	loss       *snapshotLoss
@@ -55,8 +59,8 @@ func newPin(node *conn, maxSilence time.Duration, search opening) *pin {
 // released reports whether the read should leave the node.
 func (p *pin) released() bool { return p.substitute != nil || p.loss != nil }
 
-// watch calls cancel if the read should leave the node during an attempt, or has waited for timeout in
-// vain. The attempt continues during the search for substitutes, because it may be all that keeps the
+// watch calls cancel if the read should leave the node during an attempt, or if a pin without a limit of
+// its own has waited for timeout in vain. The attempt continues during the search for substitutes, because it may be all that keeps the
 // snapshot open. The caller must pass the attempt's error through stop before it uses the pin again.
 func (p *pin) watch(ctx context.Context, timeout time.Duration, cancel context.CancelCauseFunc) (stop func(error) error) {
 	c := p.node.client
@@ -93,7 +97,7 @@ func (p *pin) watch(ctx context.Context, timeout time.Duration, cancel context.C
 func (p *pin) awaitRelease(ctx context.Context, timeout time.Duration) bool {
 	for p.findSubstitute(ctx); ctx.Err() == nil; p.findSubstitute(ctx) {
 		p.noteLoss()
-		if p.released() || timeout > 0 && p.node.client.now()-p.began >= timeout {
+		if p.released() || p.maxSilence == 0 && timeout > 0 && p.node.client.now()-p.began >= timeout {
 			return true
 		}
 		_ = clock.Sleep(ctx, lossCheckEvery) // the loop checks ctx
@@ -107,7 +111,8 @@ func (p *pin) afterFailure(ctx context.Context, kind kverr.Kind) {
 		return
 	}
 	p.noteLoss()
-	if !p.released() {
+	p.failures++
+	if p.failures > 1 || !p.node.healthy(p.node.client.now()) { // a healthy node has only ended an old or idle stream
 		p.findSubstitute(ctx)
 	}
 }

@@ -41,6 +41,9 @@ func (r keptReader) read(ctx context.Context, keys []string) ([]Item, error) {
 		}
 		asked[i] = append(asked[i], key)
 	}
+	if len(r.at.kept) > 1 { // the parts that are not read must last as long as the others
+		r.client.noteUses(r.at.kept, snapshotUse{})
+	}
 	found, errs := make([][]Item, len(asked)), make([]error, len(asked))
 	var calls sync.WaitGroup
 	for i, k := range r.at.kept {

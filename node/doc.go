@@ -26,8 +26,9 @@
 //
 // # Order of stopping
 //
-//  1. The health service says NOT_SERVING, and clients are told that the node is going away.
-//  2. Leaderships are transferred. Peers are still served.
+//  1. The health service says NOT_SERVING, and new snapshots are refused. Once those in use have been
+//     read, clients are told that the node is going away.
+//  2. Meanwhile, leaderships are transferred. Peers are still served.
 //  3. Requests in progress are answered, first on the HTTP and Redis ports.
 //  4. The server for clients stops, and the loops end.
 //  5. The replicas stop, the state is flushed, and the databases and the transport close.

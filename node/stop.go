@@ -10,6 +10,12 @@ import (
 // rest is for answering what is in progress.
 const handOverFraction = 2
 
+// snapshotShare is the part of the stop's time in which readers may finish their snapshots.
+const snapshotShare = 0.8
+
+// lateHandOverFraction is for the leaderships that the node has won while it waited for readers.
+const lateHandOverFraction = 10
+
 // leaveTimeout bounds how long gossip tells the others that this node stops.
 const leaveTimeout = time.Second
 
@@ -39,12 +45,25 @@ func (n *Node) stop(crash bool) error {
 func (n *Node) stopClients(grace context.Context) {
 	n.health.Shutdown()
 	n.Store().Ephemeral().Suspend()
-	n.kv.GoingAway()
+	readersDone := make(chan struct{})
+	go func() {
+		defer close(readersDone)
+		n.awaitReaders(grace)
+		n.kv.GoingAway() // a client reads nothing more from a node that has said this
+	}()
 
 	handOver, cancel := context.WithTimeout(grace, n.cfg.StopTimeout/handOverFraction)
 	defer cancel()
 	n.ports.Resign(handOver)
 	n.Store().HandOver(handOver)
+	select {
+	case <-readersDone:
+	default:
+		<-readersDone
+		again, cancel := context.WithTimeout(grace, n.cfg.StopTimeout/lateHandOverFraction)
+		defer cancel()
+		n.Store().HandOver(again)
+	}
 
 	// The ports come first, since their requests need the data server. Closing that by the same
 	// deadline ends the requests that a shard still holds.
@@ -53,6 +72,16 @@ func (n *Node) stopClients(grace context.Context) {
 	cutOff()
 	if err = errors.Join(err, n.kv.Close(grace)); err != nil {
 		n.log.Warn("disconnected clients whose requests did not finish in time", "error", err)
+	}
+}
+
+// awaitReaders lets the snapshots that are being read finish, because no other node has them (RG10).
+func (n *Node) awaitReaders(grace context.Context) {
+	wait := time.Duration(snapshotShare * float64(n.cfg.StopTimeout))
+	ctx, cancel := context.WithTimeout(grace, wait)
+	defer cancel()
+	if left := n.kv.DrainSnapshots(ctx); left > 0 {
+		n.log.Warn("ending snapshots that are still being read; to give their readers more time, raise --stop-timeout", "snapshots", left, "waited", wait)
 	}
 }
 

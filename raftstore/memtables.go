@@ -46,7 +46,11 @@ func (s *Store) newFlusher(given *Options) *truncation.Flusher {
 // if each had one of the default size. Their clients resume in new views.
 func (s *Store) limitPinnedMemTables(bytes uint64) {
 	mayPinMore := s.engine.MemTableBytes() > defaultMemTableBytes || s.views.Count() > s.opts.MaxViews
-	if mayPinMore && bytes > uint64(s.opts.MaxViews)*defaultMemTableBytes {
+	most := uint64(s.opts.MaxViews) * defaultMemTableBytes
+	if mayPinMore && bytes > most {
 		s.views.End("the node's read views hold too much memory; continue with a new one", applied.Limited, applied.Unlimited)
+	}
+	if bytes > 2*most { // ending the views was not enough
+		s.engine.State().DropExcisedSnapshots()
 	}
 }

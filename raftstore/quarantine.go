@@ -103,6 +103,7 @@ func (s *Store) Quarantine(g *group.Group, reason error) {
 	if err := s.stopUnregistered(g); err != nil {
 		s.opts.Logger.Warn("could not stop a quarantined replica", "shard", g.Shard(), "err", err)
 	}
+	s.views.EndDamaged(g.Applied())
 	s.keeper.WarnUnpruned(s.pruneHistory())
 }
 

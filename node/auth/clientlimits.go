@@ -153,6 +153,7 @@ func (l *clientLimits) admit(ctx context.Context, caller *access.Caller, method 
 	case right.Administers(), right == access.View && l.gate.IsOperator(caller):
 		return nil // an operator must be able to undo a limit, and a backup has its own
 	case method == kvv1.Ephemeral_KeepAlive_FullMethodName, // UL3
+		method == kvv1.Snapshots_Update_FullMethodName,                                        // likewise, and it frees resources
 		method == kvv1.KV_Stream_FullMethodName, method == kvv1.Watches_Stream_FullMethodName: // their contents are counted
 		caller.Usage.Exempt(ctx)
 		return nil

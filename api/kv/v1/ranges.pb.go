@@ -29,9 +29,9 @@ type Keep int32
 
 const (
 	Keep_KEEP_UNSPECIFIED Keep = 0
-	// The range of the request. The snapshot also ends when it has not been read for a minute.
+	// The range of the request. The snapshot ends when it has not been read or renewed for a minute.
 	Keep_KEEP_RANGE Keep = 1
-	// All keys of the database, in the slots that are served.
+	// All keys of the database, in the slots that are served. The snapshot ends after five such minutes.
 	Keep_KEEP_ALL_KEYS Keep = 2
 )
 
@@ -117,11 +117,14 @@ type NodeScanRequest struct {
 	// before the first page. Unless that is unchanged, this page is empty and ends the stream. A range in one
 	// shard passes at once if no transaction has locked any of its keys for writing.
 	CheckNow bool `protobuf:"varint,18,opt,name=check_now,json=checkNow,proto3" json:"check_now,omitempty"`
-	// With for_check, at the linearizable level: the node keeps the snapshot if it can, for up to five
-	// minutes. The first page has its ID. At a limit, the least useful snapshot ends to make room.
+	// With for_check, at the linearizable level: the node keeps the snapshot if it can. The first page has
+	// its ID. At a limit, the least useful snapshot ends to make room. A node that is stopping fails the
+	// scan with UNAVAILABLE instead.
 	Keep Keep `protobuf:"varint,19,opt,name=keep,proto3,enum=kv.v1.Keep" json:"keep,omitempty"`
+	// Like KEEP_RANGE, unless the first page is the last one. With snapshot, it applies if that is gone.
+	KeepIfUnfinished bool `protobuf:"varint,40,opt,name=keep_if_unfinished,json=keepIfUnfinished,proto3" json:"keep_if_unfinished,omitempty"`
 	// With for_check: reads from that snapshot of this node. If it is gone, or lacks some of the keys or
-	// slots, the node reads its current data instead, and the first page has no ID. A scan that
+	// slots, the node reads its current data instead, and the first page has another ID or none. A scan that
 	// fails with an error has not ended the snapshot.
 	Snapshot uint64 `protobuf:"fixed64,20,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Between nodes only: the user for whom the snapshot is kept.
@@ -317,6 +320,13 @@ func (x *NodeScanRequest) GetKeep() Keep {
 	return Keep_KEEP_UNSPECIFIED
 }
 
+func (x *NodeScanRequest) GetKeepIfUnfinished() bool {
+	if x != nil {
+		return x.KeepIfUnfinished
+	}
+	return false
+}
+
 func (x *NodeScanRequest) GetSnapshot() uint64 {
 	if x != nil {
 		return x.Snapshot
@@ -424,7 +434,7 @@ type NodeScanPage struct {
 	Snapshot uint64 `protobuf:"fixed64,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// In the first page: the node follows first_page_items.
 	Paced bool `protobuf:"varint,12,opt,name=paced,proto3" json:"paced,omitempty"`
-	// In the first page, if snapshot is 0: why the node has not kept the snapshot that the request asked
+	// In the first page: why the node has not kept the snapshot that the request asked
 	// for, or no longer has the one that it named. It is a clause for an error message, such as "the
 	// snapshot was not read for a minute".
 	SnapshotProblem string `protobuf:"bytes,13,opt,name=snapshot_problem,json=snapshotProblem,proto3" json:"snapshot_problem,omitempty"`
@@ -766,7 +776,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xda\a\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\x88\b\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -792,7 +802,8 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\tkeep_open\x18\x10 \x01(\bR\bkeepOpen\x12\x1b\n" +
 	"\tfor_check\x18\x11 \x01(\bR\bforCheck\x12\x1b\n" +
 	"\tcheck_now\x18\x12 \x01(\bR\bcheckNow\x12\x1f\n" +
-	"\x04keep\x18\x13 \x01(\x0e2\v.kv.v1.KeepR\x04keep\x12\x1a\n" +
+	"\x04keep\x18\x13 \x01(\x0e2\v.kv.v1.KeepR\x04keep\x12,\n" +
+	"\x12keep_if_unfinished\x18( \x01(\bR\x10keepIfUnfinished\x12\x1a\n" +
 	"\bsnapshot\x18\x14 \x01(\x06R\bsnapshot\x12 \n" +
 	"\fon_behalf_of\x18\x15 \x01(\tR\n" +
 	"onBehalfOf\x12(\n" +

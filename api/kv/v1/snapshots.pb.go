@@ -255,6 +255,96 @@ func (*SnapshotReleaseResponse) Descriptor() ([]byte, []int) {
 	return file_kv_v1_snapshots_proto_rawDescGZIP(), []int{4}
 }
 
+// SnapshotUpdateRequest names at most 16,384 snapshots in all.
+type SnapshotUpdateRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These count as read just now. A node that stops waits for those that are renewed twice a second.
+	Renew         []uint64 `protobuf:"fixed64,1,rep,packed,name=renew,proto3" json:"renew,omitempty"`
+	Release       []uint64 `protobuf:"fixed64,2,rep,packed,name=release,proto3" json:"release,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotUpdateRequest) Reset() {
+	*x = SnapshotUpdateRequest{}
+	mi := &file_kv_v1_snapshots_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotUpdateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotUpdateRequest) ProtoMessage() {}
+
+func (x *SnapshotUpdateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_snapshots_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotUpdateRequest.ProtoReflect.Descriptor instead.
+func (*SnapshotUpdateRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_snapshots_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SnapshotUpdateRequest) GetRenew() []uint64 {
+	if x != nil {
+		return x.Renew
+	}
+	return nil
+}
+
+func (x *SnapshotUpdateRequest) GetRelease() []uint64 {
+	if x != nil {
+		return x.Release
+	}
+	return nil
+}
+
+type SnapshotUpdateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotUpdateResponse) Reset() {
+	*x = SnapshotUpdateResponse{}
+	mi := &file_kv_v1_snapshots_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotUpdateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotUpdateResponse) ProtoMessage() {}
+
+func (x *SnapshotUpdateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_snapshots_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotUpdateResponse.ProtoReflect.Descriptor instead.
+func (*SnapshotUpdateResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_snapshots_proto_rawDescGZIP(), []int{6}
+}
+
 var File_kv_v1_snapshots_proto protoreflect.FileDescriptor
 
 const file_kv_v1_snapshots_proto_rawDesc = "" +
@@ -270,10 +360,15 @@ const file_kv_v1_snapshots_proto_rawDesc = "" +
 	"\x16SnapshotReleaseRequest\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x06R\bsnapshot\x12\x1b\n" +
 	"\tif_needed\x18\x02 \x01(\bR\bifNeeded\"\x19\n" +
-	"\x17SnapshotReleaseResponse2\x96\x01\n" +
+	"\x17SnapshotReleaseResponse\"G\n" +
+	"\x15SnapshotUpdateRequest\x12\x14\n" +
+	"\x05renew\x18\x01 \x03(\x06R\x05renew\x12\x18\n" +
+	"\arelease\x18\x02 \x03(\x06R\arelease\"\x18\n" +
+	"\x16SnapshotUpdateResponse2\xdd\x01\n" +
 	"\tSnapshots\x12?\n" +
 	"\x04Read\x12\x1a.kv.v1.SnapshotReadRequest\x1a\x1b.kv.v1.SnapshotReadResponse\x12H\n" +
-	"\aRelease\x12\x1d.kv.v1.SnapshotReleaseRequest\x1a\x1e.kv.v1.SnapshotReleaseResponseB-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
+	"\aRelease\x12\x1d.kv.v1.SnapshotReleaseRequest\x1a\x1e.kv.v1.SnapshotReleaseResponse\x12E\n" +
+	"\x06Update\x12\x1c.kv.v1.SnapshotUpdateRequest\x1a\x1d.kv.v1.SnapshotUpdateResponseB-Z+github.com/ringfort/ringfort/api/kv/v1;kvv1b\x06proto3"
 
 var (
 	file_kv_v1_snapshots_proto_rawDescOnce sync.Once
@@ -287,24 +382,28 @@ func file_kv_v1_snapshots_proto_rawDescGZIP() []byte {
 	return file_kv_v1_snapshots_proto_rawDescData
 }
 
-var file_kv_v1_snapshots_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_kv_v1_snapshots_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_kv_v1_snapshots_proto_goTypes = []any{
 	(*SnapshotReadRequest)(nil),     // 0: kv.v1.SnapshotReadRequest
 	(*SnapshotKey)(nil),             // 1: kv.v1.SnapshotKey
 	(*SnapshotReadResponse)(nil),    // 2: kv.v1.SnapshotReadResponse
 	(*SnapshotReleaseRequest)(nil),  // 3: kv.v1.SnapshotReleaseRequest
 	(*SnapshotReleaseResponse)(nil), // 4: kv.v1.SnapshotReleaseResponse
-	(*ScanItem)(nil),                // 5: kv.v1.ScanItem
+	(*SnapshotUpdateRequest)(nil),   // 5: kv.v1.SnapshotUpdateRequest
+	(*SnapshotUpdateResponse)(nil),  // 6: kv.v1.SnapshotUpdateResponse
+	(*ScanItem)(nil),                // 7: kv.v1.ScanItem
 }
 var file_kv_v1_snapshots_proto_depIdxs = []int32{
 	1, // 0: kv.v1.SnapshotReadRequest.keys:type_name -> kv.v1.SnapshotKey
-	5, // 1: kv.v1.SnapshotReadResponse.items:type_name -> kv.v1.ScanItem
+	7, // 1: kv.v1.SnapshotReadResponse.items:type_name -> kv.v1.ScanItem
 	0, // 2: kv.v1.Snapshots.Read:input_type -> kv.v1.SnapshotReadRequest
 	3, // 3: kv.v1.Snapshots.Release:input_type -> kv.v1.SnapshotReleaseRequest
-	2, // 4: kv.v1.Snapshots.Read:output_type -> kv.v1.SnapshotReadResponse
-	4, // 5: kv.v1.Snapshots.Release:output_type -> kv.v1.SnapshotReleaseResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
+	5, // 4: kv.v1.Snapshots.Update:input_type -> kv.v1.SnapshotUpdateRequest
+	2, // 5: kv.v1.Snapshots.Read:output_type -> kv.v1.SnapshotReadResponse
+	4, // 6: kv.v1.Snapshots.Release:output_type -> kv.v1.SnapshotReleaseResponse
+	6, // 7: kv.v1.Snapshots.Update:output_type -> kv.v1.SnapshotUpdateResponse
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -322,7 +421,7 @@ func file_kv_v1_snapshots_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_snapshots_proto_rawDesc), len(file_kv_v1_snapshots_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

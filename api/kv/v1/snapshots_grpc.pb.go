@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Snapshots_Read_FullMethodName    = "/kv.v1.Snapshots/Read"
 	Snapshots_Release_FullMethodName = "/kv.v1.Snapshots/Release"
+	Snapshots_Update_FullMethodName  = "/kv.v1.Snapshots/Update"
 )
 
 // SnapshotsClient is the client API for Snapshots service.
@@ -35,6 +36,8 @@ type SnapshotsClient interface {
 	Read(ctx context.Context, in *SnapshotReadRequest, opts ...grpc.CallOption) (*SnapshotReadResponse, error)
 	// Release drops a snapshot before it expires. It succeeds even if there is none.
 	Release(ctx context.Context, in *SnapshotReleaseRequest, opts ...grpc.CallOption) (*SnapshotReleaseResponse, error)
+	// Update renews and releases many snapshots at once. It ignores those that are gone.
+	Update(ctx context.Context, in *SnapshotUpdateRequest, opts ...grpc.CallOption) (*SnapshotUpdateResponse, error)
 }
 
 type snapshotsClient struct {
@@ -65,6 +68,16 @@ func (c *snapshotsClient) Release(ctx context.Context, in *SnapshotReleaseReques
 	return out, nil
 }
 
+func (c *snapshotsClient) Update(ctx context.Context, in *SnapshotUpdateRequest, opts ...grpc.CallOption) (*SnapshotUpdateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SnapshotUpdateResponse)
+	err := c.cc.Invoke(ctx, Snapshots_Update_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SnapshotsServer is the server API for Snapshots service.
 // All implementations must embed UnimplementedSnapshotsServer
 // for forward compatibility.
@@ -75,6 +88,8 @@ type SnapshotsServer interface {
 	Read(context.Context, *SnapshotReadRequest) (*SnapshotReadResponse, error)
 	// Release drops a snapshot before it expires. It succeeds even if there is none.
 	Release(context.Context, *SnapshotReleaseRequest) (*SnapshotReleaseResponse, error)
+	// Update renews and releases many snapshots at once. It ignores those that are gone.
+	Update(context.Context, *SnapshotUpdateRequest) (*SnapshotUpdateResponse, error)
 	mustEmbedUnimplementedSnapshotsServer()
 }
 
@@ -90,6 +105,9 @@ func (UnimplementedSnapshotsServer) Read(context.Context, *SnapshotReadRequest) 
 }
 func (UnimplementedSnapshotsServer) Release(context.Context, *SnapshotReleaseRequest) (*SnapshotReleaseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Release not implemented")
+}
+func (UnimplementedSnapshotsServer) Update(context.Context, *SnapshotUpdateRequest) (*SnapshotUpdateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Update not implemented")
 }
 func (UnimplementedSnapshotsServer) mustEmbedUnimplementedSnapshotsServer() {}
 func (UnimplementedSnapshotsServer) testEmbeddedByValue()                   {}
@@ -148,6 +166,24 @@ func _Snapshots_Release_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Snapshots_Update_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SnapshotUpdateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SnapshotsServer).Update(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Snapshots_Update_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SnapshotsServer).Update(ctx, req.(*SnapshotUpdateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Snapshots_ServiceDesc is the grpc.ServiceDesc for Snapshots service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +198,10 @@ var Snapshots_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Release",
 			Handler:    _Snapshots_Release_Handler,
+		},
+		{
+			MethodName: "Update",
+			Handler:    _Snapshots_Update_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

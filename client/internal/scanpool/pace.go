@@ -1,9 +1,7 @@
 package scanpool
 
 import (
-	"context"
 	"sync/atomic"
-	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
@@ -21,8 +19,6 @@ const (
 	// bytesPerItem keeps large values from making a page of few items expensive.
 	bytesPerItem = 1 << 10
 	pagesAhead   = 4
-	// slowAfter ends the time in which a loop is likely to leave early, and so to waste what is read ahead.
-	slowAfter = 250 * time.Millisecond
 )
 
 // FirstPage sizes the first page of a scan without a limit by what earlier loops have consumed. The zero
@@ -55,45 +51,25 @@ func (f *FirstPage) Note(consumed uint64, leftEarly bool) {
 	}
 }
 
-// Pacer grants the pages of one scan after the first. At first the loop asks for a few at a time. If the
-// scan lasts, a goroutine takes over the stream and reads ahead. A nil Pacer does nothing.
+// Pacer grants the pages of one scan after the first, a few at a time. A nil Pacer does nothing.
 type Pacer struct {
-	stream *Stream
-	small  bool // it has had only one page, with few items
-	slow   *time.Timer
-	ended  bool
-
-	turn    chan struct{} // holds a value while the loop or the goroutine uses the stream
-	pending uint32        // pages that were granted and not received; guarded by turn
-	ahead   chan struct{} // closed when the goroutine has taken the turn, which it keeps
-	backlog backlog
-	far     bool          // it has a place in its stream's farAhead
-	stop    chan struct{} // closed to end the goroutine
-	stopped chan struct{}
+	stream  *Stream
+	small   bool   // it has had only one page, with few items
+	pending uint32 // pages that were granted and not received
+	ended   bool
 }
 
 // Pace takes over a stream whose first page has had so many items. The caller must call End or Leave.
 func (s *Stream) Pace(items int) *Pacer {
-	p := &Pacer{
-		stream: s, small: items < defaultFirstPage, backlog: newBacklog(),
-		turn: make(chan struct{}, 1), ahead: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
-	}
-	p.slow = time.AfterFunc(slowAfter, p.readAhead)
-	s.pacer = p
-	return p
+	s.pacer = &Pacer{stream: s, small: items < defaultFirstPage}
+	return s.pacer
 }
 
-// Receive gets the next page. Pages that were read ahead outlast the stream, but not the scan's context.
-func (s *Stream) Receive(scan context.Context, page *kvv1.NodeScanPage) error {
+// Receive gets the next page.
+func (s *Stream) Receive(page *kvv1.NodeScanPage) error {
 	p := s.pacer
 	if p == nil {
 		return s.RecvMsg(page)
-	}
-	select {
-	case <-p.ahead:
-		return p.backlog.take(scan, page)
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
 	}
 	if p.small {
 		p.small = false
@@ -113,24 +89,14 @@ func (p *Pacer) grant(ahead uint32) {
 	}
 }
 
-// End stops granting pages, and ends a stream that is being read ahead. It reports whether the node has
-// sent all pages that were granted, and now waits.
+// End stops granting pages. It reports whether the node has sent all pages that were granted, and now waits.
 func (p *Pacer) End() (waits bool) {
 	if p == nil || p.ended {
 		return false
 	}
 	p.ended = true
-	if p.slow.Stop() {
-		p.stream.pacer = nil
-		return p.pending == 0
-	}
-	close(p.stop)
-	p.stream.discard()
-	<-p.stopped
-	if p.far {
-		<-p.stream.farAhead
-	}
-	return false
+	p.stream.pacer = nil
+	return p.pending == 0
 }
 
 // Leave is End for a loop that wants no more. It saves the stream for another scan if it can.

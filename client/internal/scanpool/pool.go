@@ -26,8 +26,6 @@ const (
 // Pool holds the idle streams of a connection. It is safe for concurrent use.
 type Pool struct {
 	service kvv1.RangesClient
-	// farAhead holds a value for each stream that may read bytesAhead.
-	farAhead chan struct{}
 
 	mu   sync.Mutex
 	idle []*Stream // the most recently used is last
@@ -35,14 +33,13 @@ type Pool struct {
 
 // New returns an empty pool. Its streams end when the service's connection is closed.
 func New(service kvv1.RangesClient) *Pool {
-	return &Pool{service: service, farAhead: make(chan struct{}, maxFarAhead)}
+	return &Pool{service: service}
 }
 
 // Stream is a stream that one scan has borrowed.
 type Stream struct {
 	kvv1.Ranges_ScanClient
-	farAhead chan struct{} // of its pool
-	pool     *Pool         // nil if the stream is not reusable
+	pool     *Pool // nil if the stream is not reusable
 	cancel   context.CancelFunc
 	detach   func() bool // from the context of the scan
 	expiry   *time.Timer
@@ -57,14 +54,14 @@ func (p *Pool) Get(ctx context.Context) (s *Stream, err error) {
 	if needsOwnStream(ctx) {
 		life, cancel := context.WithCancel(ctx)
 		own, err := p.service.Scan(life)
-		return &Stream{farAhead: p.farAhead, Ranges_ScanClient: own, cancel: cancel}, err
+		return &Stream{Ranges_ScanClient: own, cancel: cancel}, err
 	}
 	if s = p.pop(); s != nil {
 		s.detach, s.borrowed = context.AfterFunc(ctx, s.cancel), time.Now()
 		return s, nil
 	}
 	life, cancel := context.WithCancel(context.Background())
-	s = &Stream{farAhead: p.farAhead, pool: p, cancel: cancel, detach: context.AfterFunc(ctx, cancel), borrowed: time.Now()}
+	s = &Stream{pool: p, cancel: cancel, detach: context.AfterFunc(ctx, cancel), borrowed: time.Now()}
 	s.Ranges_ScanClient, err = p.service.Scan(life)
 	return s, err
 }
@@ -108,12 +105,6 @@ func (s *Stream) Release() {
 	}
 	s.detach, s.expiry = nil, time.AfterFunc(idleTimeout, s.expire)
 	p.idle = append(p.idle, s)
-}
-
-// discard ends a borrowed stream, so that Release does nothing.
-func (s *Stream) discard() {
-	s.pool = nil
-	s.cancel()
 }
 
 func (s *Stream) expire() {

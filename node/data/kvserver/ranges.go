@@ -54,12 +54,10 @@ type nodeScan struct {
 	rpc  kvv1.Ranges_ScanServer
 
 	// Of the current scan.
-	spec        scan.Spec
-	read        replica.NodeReadSpec
-	keepOpen    bool
-	snapshot    uint64 // the kept one that it shows
-	unannounced uint64 // the same, if it is new and no page has named it yet
-	noSnapshot  replica.NoSnapshot
+	spec     scan.Spec
+	read     replica.NodeReadSpec
+	keepOpen bool
+	snapshot scanSnapshot
 }
 
 // serve runs the scans of the stream in turn.
@@ -92,12 +90,8 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		view.Close()
-		if n.unannounced != 0 {
-			n.call.server.snapshots.Release(n.unannounced)
-		}
-	}()
+	defer n.leaveSnapshot()
+	defer view.Close()
 	check, err := n.checkNow(r, view.Info())
 	if err != nil {
 		return err
@@ -108,7 +102,7 @@ func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
 			return n.rpc.Send(&kvv1.NodeScanPage{Served: servedSlots(view.Info()), Check: check, Done: true})
 		})
 	}
-	pages, err := n.pager(view, &kvv1.NodeScanPage{Check: check, Snapshot: n.snapshot, SnapshotProblem: string(n.noSnapshot), Paced: paced})
+	pages, err := n.pager(view, &kvv1.NodeScanPage{Check: check, Paced: paced})
 	if err != nil {
 		return err
 	}
@@ -178,6 +172,12 @@ func (n *nodeScan) pager(view NodeView, page *kvv1.NodeScanPage) (*pager, error)
 	p.inView = func(fn func() error) error { return view.Use(func(scan.NodeCursors) error { return fn() }) }
 	p.send = func(from *scan.Page) error {
 		message, cost := page, p.scan.Cost()
+		if !n.snapshot.announced {
+			if err := n.keepSnapshot(from.Done); err != nil {
+				return err
+			}
+			message.Snapshot, message.SnapshotProblem = n.snapshot.id, string(n.snapshot.problem)
+		}
 		message.Items, message.Last, message.Done = scanItems(from.Items), from.Last, from.Done
 		message.Seeks, message.Examined = cost.Seeks, cost.Examined
 		message.Sums, message.Expired = scanSums(from.Sums), p.scan.TakeExpired()
@@ -193,7 +193,7 @@ func (n *nodeScan) pager(view NodeView, page *kvv1.NodeScanPage) (*pager, error)
 		if err := n.rpc.Send(message); err != nil {
 			return err
 		}
-		n.unannounced = 0
+		n.snapshot.announced = true
 		return nil
 	}
 	n.spec.Locked = info.Locked

@@ -2,6 +2,7 @@ package kvserver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -22,57 +23,98 @@ import (
 
 // This file serves reads from kept snapshots (RG6).
 
+const maxSnapshotUpdates = 4 * readsnapshots.MaxPerNode
+
 // KeptSnapshots describes the snapshots that the node keeps for readers.
 func (s *Server) KeptSnapshots() readsnapshots.Stats { return s.snapshots.Stats() }
 
-// openView sets n.snapshot if the view is that of a kept one, and n.noSnapshot if it should have been.
-func (n *nodeScan) openView(r *kvv1.NodeScanRequest) (_ NodeView, err error) {
+// DrainSnapshots refuses new snapshots, and waits until none is in use or ctx ends. It returns how many are left.
+func (s *Server) DrainSnapshots(ctx context.Context) int { return s.snapshots.Drain(ctx) }
+
+// scanSnapshot is what one scan knows about the snapshot of its view.
+type scanSnapshot struct {
+	id      uint64             // of the kept one that the view shows
+	problem replica.NoSnapshot // why the request has not got the one that it wanted
+
+	request   *kvv1.NodeScanRequest
+	offered   *replica.NodeViewInfo // has a new snapshot, until the first page decides whether it is kept
+	leave     func()                // if it was added to the table
+	announced bool                  // a page has named it
+}
+
+// openView shows the current data if a snapshot that the request names cannot serve the scan. After a
+// temporary failure, that would make the client give up a snapshot that still exists.
+func (n *nodeScan) openView(r *kvv1.NodeScanRequest) (NodeView, error) {
 	s, ctx := n.call.server, n.call.ctx
-	if r.Snapshot == 0 && r.Keep == kvv1.Keep_KEEP_UNSPECIFIED {
+	n.read.Keep = r.Keep != kvv1.Keep_KEEP_UNSPECIFIED || r.KeepIfUnfinished
+	if r.Snapshot == 0 && !n.read.Keep {
 		return s.opts.NodeView(ctx, &n.read)
 	}
 	if !r.ForCheck || n.read.Level != replica.Linearizable || r.Snapshot != 0 && r.CheckNow {
 		return nil, kverr.New(kverr.Invalid, "keep and snapshot require for_check and the linearizable level, and snapshot excludes check_now")
 	}
-	keys := keyrange.Range{Database: database.From(ctx), From: string(r.From), To: string(r.To)}
 	if r.Snapshot != 0 {
-		return n.reopen(r.Snapshot, keys)
-	}
-	user := ""
-	if s.opts.ActingUser != nil {
-		if user, err = s.opts.ActingUser(ctx, r.OnBehalfOf); err != nil {
-			return nil, err
+		view, err := s.snapshots.View(r.Snapshot, requestedKeys(ctx, r), &n.read)
+		cause, gone := errors.AsType[replica.NoSnapshot](err)
+		if !gone {
+			n.snapshot.id = r.Snapshot
+			return view, err
 		}
+		n.snapshot.problem = cause
 	}
-	idle := readsnapshots.MaxIdle
-	if r.Keep == kvv1.Keep_KEEP_ALL_KEYS { // a View may be reading from other nodes, and releases it in the end
-		keys.From, keys.To, idle = "", "", readsnapshots.MaxAge
-	}
-	n.read.Keep = true
 	view, err := s.opts.NodeView(ctx, &n.read)
 	if err != nil {
 		return nil, err
 	}
-	if view.Info().Snapshot == nil {
-		n.noSnapshot = view.Info().NotKept
-		return view, nil
+	if info := view.Info(); info.Snapshot != nil {
+		n.snapshot.request, n.snapshot.offered = r, info
+	} else {
+		n.snapshot.problem = cmp.Or(n.snapshot.problem, info.NotKept)
 	}
-	n.snapshot, view, n.noSnapshot = s.snapshots.Add(user, keys, idle, view)
-	n.unannounced = n.snapshot
 	return view, nil
 }
 
-// reopen shows the current data if the snapshot cannot serve the scan. After a temporary failure, that
-// would make the client give up a snapshot that still exists.
-func (n *nodeScan) reopen(id uint64, keys keyrange.Range) (NodeView, error) {
-	s := n.call.server
-	view, err := s.snapshots.View(id, keys, &n.read)
-	if cause, ok := errors.AsType[replica.NoSnapshot](err); ok {
-		n.noSnapshot = cause
-		return s.opts.NodeView(n.call.ctx, &n.read)
+func requestedKeys(ctx context.Context, r *kvv1.NodeScanRequest) keyrange.Range {
+	return keyrange.Range{Database: database.From(ctx), From: string(r.From), To: string(r.To)}
+}
+
+// keepSnapshot comes before the first page is sent. Most scans end with that, and need no entry in the table.
+func (n *nodeScan) keepSnapshot(lastPage bool) (err error) {
+	s, ctx := n.call.server, n.call.ctx
+	k, r := &n.snapshot, n.snapshot.request
+	if k.offered == nil || lastPage && r.Keep == kvv1.Keep_KEEP_UNSPECIFIED {
+		return nil
 	}
-	n.snapshot = id
-	return view, err
+	user := ""
+	if s.opts.ActingUser != nil {
+		if user, err = s.opts.ActingUser(ctx, r.OnBehalfOf); err != nil {
+			return err
+		}
+	}
+	keys, idle := requestedKeys(ctx, r), readsnapshots.MaxIdle
+	if r.Keep == kvv1.Keep_KEEP_ALL_KEYS { // a View may be reading from other nodes, and releases it in the end
+		keys, idle = keyrange.Range{Database: keys.Database}, readsnapshots.MaxLongIdle
+	}
+	var refusal replica.NoSnapshot
+	k.id, k.leave, refusal = s.snapshots.Add(user, keys, idle, k.offered)
+	k.offered, k.problem = nil, cmp.Or(k.problem, refusal)
+	if refusal == replica.ErrStopping && r.Snapshot == 0 { // a client that names one would ask here again
+		return s.stopping()
+	}
+	return nil
+}
+
+// leaveSnapshot follows the closing of the view. It frees a snapshot that no client knows of.
+func (n *nodeScan) leaveSnapshot() {
+	switch k := &n.snapshot; {
+	case k.offered != nil:
+		k.offered.Snapshot.Close()
+	case k.leave == nil:
+	case k.announced:
+		k.leave()
+	default:
+		n.call.server.snapshots.Release(k.id)
+	}
 }
 
 type snapshotsService struct {
@@ -91,6 +133,20 @@ func (r snapshotsService) Release(_ context.Context, req *kvv1.SnapshotReleaseRe
 		r.server.snapshots.Release(req.Snapshot)
 	}
 	return new(kvv1.SnapshotReleaseResponse), nil
+}
+
+// Update implements kvv1.SnapshotsServer.
+func (r snapshotsService) Update(_ context.Context, req *kvv1.SnapshotUpdateRequest) (*kvv1.SnapshotUpdateResponse, error) {
+	if n := len(req.Renew) + len(req.Release); n > maxSnapshotUpdates {
+		return nil, wire.StatusFromError(kverr.New(kverr.Invalid, "the call can name at most %d snapshots, not %d", maxSnapshotUpdates, n))
+	}
+	for _, id := range req.Renew {
+		r.server.snapshots.Renew(id)
+	}
+	for _, id := range req.Release {
+		r.server.snapshots.Release(id)
+	}
+	return new(kvv1.SnapshotUpdateResponse), nil
 }
 
 // Read implements kvv1.SnapshotsServer.

@@ -13,10 +13,10 @@ import (
 const maxCauses = 4 * MaxPerNode
 
 const (
-	errIdle    replica.NoSnapshot = "the snapshot was not read for a minute"
-	errAge     replica.NoSnapshot = "the snapshot has reached its maximum age of five minutes"
-	errClosed  replica.NoSnapshot = "the snapshot was closed by its reader"
-	errUnknown replica.NoSnapshot = "the node does not know the snapshot, because the node has restarted or the snapshot ended long ago"
+	errIdle     replica.NoSnapshot = "the snapshot was not read for a minute"
+	errLongIdle replica.NoSnapshot = "the snapshot was not read for five minutes"
+	errClosed   replica.NoSnapshot = "the snapshot was closed by its reader"
+	errUnknown  replica.NoSnapshot = "the node does not know the snapshot, because the node has restarted or the snapshot ended long ago"
 )
 
 var (

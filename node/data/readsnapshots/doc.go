@@ -2,6 +2,7 @@
 //
 //   - RG6: a kept snapshot shows exactly the versions of the scan that has opened it, and only the keys
 //     that it was kept for. It ends before a purge reports success.
+//   - RG10: a snapshot that is being read has no maximum age, and a graceful stop waits for it.
 //
 // At a limit, the least useful snapshot gives way. That is never one with an open view, nor an unfinished
 // one of another user who has no more than an equal share.

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// MaxIdle is how long the snapshot of a listing is kept after a read, and MaxAge how long any is kept.
+	// MaxIdle is how long the snapshot of a scan or a listing is kept after its last use.
 	MaxIdle = time.Minute
-	MaxAge  = 5 * time.Minute
+	// MaxLongIdle is the same for a snapshot that its reader has promised to release.
+	MaxLongIdle = 5 * time.Minute
 	// MaxPerNode and MaxPerUser count a snapshot once for every unitBytes that it takes.
 	MaxPerNode = 4096
 	MaxPerUser = MaxPerNode / 2
@@ -36,11 +37,12 @@ type Stats struct {
 
 // Table has the snapshots of a node. The zero value is ready for concurrent use.
 type Table struct {
-	mu      sync.Mutex
-	entries map[uint64]*entry
-	owners  map[string]*owner
-	units   int
-	uses    uint64 // orders the entries by their last use
+	mu       sync.Mutex
+	stopping bool
+	entries  map[uint64]*entry
+	owners   map[string]*owner
+	units    int
+	uses     uint64 // orders the entries by their last use
 	// Readers close far more snapshots than they lose, so those must not displace the other causes.
 	closed, lost recentCauses
 	stats        Stats
@@ -53,10 +55,10 @@ type entry struct {
 	owner    *owner
 	units    int
 
-	idle     time.Duration
-	until    time.Time // the end of its maximum age
-	deadline time.Time // when expiry is due
-	expiry   *time.Timer
+	idle   time.Duration
+	added  time.Time
+	used   time.Time
+	expiry *time.Timer
 
 	views    int  // that are open
 	reread   bool // a reader has returned to it after the scan that opened it
@@ -66,27 +68,29 @@ type entry struct {
 	place    *list.Element
 }
 
-// Add takes over the snapshot of a view, for later reads of some keys. The caller closes the view that
-// Add returns, also if the snapshot is refused and its ID is 0.
-func (t *Table) Add(user string, keys keyrange.Range, idle time.Duration, view replica.NodeView) (id uint64, _ replica.NodeView, refusal replica.NoSnapshot) {
-	info := view.Info()
+// Add takes over the snapshot of an open view, for later reads of some keys. Unless the snapshot is refused,
+// the caller calls leave once, when it has closed the view.
+func (t *Table) Add(user string, keys keyrange.Range, idle time.Duration, info *replica.NodeViewInfo) (id uint64, leave func(), refusal replica.NoSnapshot) {
 	bytes := entryBytes + len(keys.From) + len(keys.To) + partBytes*(len(info.Parts)+len(info.Refused))
-	e := &entry{snapshot: info.Snapshot, keys: keys, idle: idle, units: 1 + bytes/unitBytes, until: time.Now().Add(MaxAge), views: 1}
+	e := &entry{snapshot: info.Snapshot, keys: keys, idle: idle, units: 1 + bytes/unitBytes, added: time.Now(), views: 1}
 	evicted, refusal := t.insert(user, e)
 	for _, victim := range evicted {
 		victim.snapshot.Close()
 	}
 	if refusal != "" {
 		e.snapshot.Close()
-		return 0, view, refusal
+		return 0, nil, refusal
 	}
-	return e.id, t.track(e, view), ""
+	return e.id, func() { t.leave(e) }, ""
 }
 
 // insert returns the entries that have given way, whose snapshots the caller closes.
 func (t *Table) insert(user string, e *entry) (evicted []*entry, refusal replica.NoSnapshot) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.stopping {
+		return nil, replica.ErrStopping
+	}
 	if t.entries == nil {
 		t.entries, t.owners = make(map[uint64]*entry), make(map[string]*owner)
 	}
@@ -107,8 +111,7 @@ func (t *Table) insert(user string, e *entry) (evicted []*entry, refusal replica
 		e.id = binary.BigEndian.Uint64(secret[:])
 	}
 	t.entries[e.id] = e
-	e.deadline = e.until
-	e.expiry = time.AfterFunc(MaxAge, func() { t.end(e.id, (*entry).expired) })
+	e.expiry = time.AfterFunc(e.idle, func() { t.end(e.id, (*entry).expired) })
 	return evicted, ""
 }
 
@@ -129,7 +132,7 @@ func (t *Table) View(id uint64, keys keyrange.Range, spec *replica.NodeReadSpec)
 	}
 	view, err := e.snapshot.View(spec)
 	if err == nil {
-		return t.track(e, view), nil
+		return trackedView{view, sync.OnceFunc(func() { t.leave(e) })}, nil
 	}
 	t.leave(e)
 	cause, ok := errors.AsType[replica.NoSnapshot](err)
@@ -173,21 +176,24 @@ func (t *Table) noteUse(e *entry) {
 	t.uses++
 	e.lastUse = t.uses
 	e.requeue()
-	e.deadline = e.until
-	if idleEnd := time.Now().Add(e.idle); e.views == 0 && idleEnd.Before(e.until) {
-		e.deadline = idleEnd
+	e.used = time.Now()
+	e.expiry.Reset(e.idle)
+}
+
+// Renew counts as a use of a snapshot, if it is there. Its reader is alive, but has no view open.
+func (t *Table) Renew(id uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[id]; e != nil {
+		e.reread = e.reread || time.Since(e.added) > firstPageWait // a quick page may still be abandoned
+		t.noteUse(e)
 	}
-	e.expiry.Reset(time.Until(e.deadline))
 }
 
 // trackedView tells the table when it is closed.
 type trackedView struct {
 	replica.NodeView
 	leave func()
-}
-
-func (t *Table) track(e *entry, view replica.NodeView) replica.NodeView {
-	return trackedView{view, sync.OnceFunc(func() { t.leave(e) })}
 }
 
 func (v trackedView) Close() {
@@ -229,15 +235,15 @@ func (t *Table) end(id uint64, causeOf func(*entry) replica.NoSnapshot) {
 	}
 }
 
-// expired returns no cause if the entry was used after its timer had fired.
+// expired returns no cause if the entry is being read, or was used after its timer had fired.
 func (e *entry) expired() replica.NoSnapshot {
 	switch {
-	case time.Now().Before(e.deadline):
+	case e.views > 0 || time.Since(e.used) < e.idle:
 		return ""
-	case e.deadline.Before(e.until):
+	case e.idle == MaxIdle:
 		return errIdle
 	}
-	return errAge
+	return errLongIdle
 }
 
 func (t *Table) remove(e *entry, cause replica.NoSnapshot) {

@@ -1,6 +1,7 @@
 package readsnapshots
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -21,17 +22,19 @@ func (f *fakeSnapshot) Info() *replica.NodeViewInfo                          { r
 func (f *fakeSnapshot) View(*replica.NodeReadSpec) (replica.NodeView, error) { return f, nil }
 func (f *fakeSnapshot) Close()                                               {}
 
-func (t *Table) open(user string) (uint64, replica.NodeView, replica.NoSnapshot) {
+func (t *Table) open(user string) (id uint64, leave func(), _ replica.NoSnapshot) {
 	f := new(fakeSnapshot)
 	f.info.Snapshot = f
-	return t.Add(user, keyrange.Range{}, MaxIdle, f)
+	return t.Add(user, keyrange.Range{}, MaxIdle, &f.info)
 }
 
 // abandon adds snapshots whose scans have ended, and returns their IDs.
 func (t *Table) abandon(user string, n int) (ids []uint64) {
 	for range n {
-		id, view, _ := t.open(user)
-		view.Close()
+		id, leave, _ := t.open(user)
+		if id != 0 {
+			leave()
+		}
 		ids = append(ids, id)
 	}
 	return ids
@@ -99,10 +102,6 @@ func TestRG6_ASnapshotWithAnOpenViewNeverGivesWay(t *testing.T) {
 		if table.open("ann"); table.read(later) != errUserLimit {
 			t.Error("the snapshot has not given way after its view was closed")
 		}
-		time.Sleep(MaxAge + time.Second)
-		if err := table.read(opening); err != errAge || table.units != 0 || len(table.owners) != 0 {
-			t.Errorf("in the end, got %v, with %d units of %d users", err, table.units, len(table.owners))
-		}
 	})
 }
 
@@ -152,6 +151,57 @@ func TestRG6_TheCausesOfEndedSnapshotsAreBounded(t *testing.T) {
 			t.Errorf("got %v, with %d and %d causes", err, len(table.lost.byID), len(table.closed.byID))
 		}
 	})
+}
+
+func TestRG10_OnlyAnIdleSnapshotExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		streamed, leave, _ := table.open("ann")
+		ids := table.abandon("ann", 2)
+		for range 2 * MaxLongIdle / (MaxIdle / 2) {
+			time.Sleep(MaxIdle / 2)
+			table.Renew(ids[0])
+		}
+		if table.read(streamed) != nil || table.read(ids[0]) != nil || table.read(ids[1]) != errIdle {
+			t.Errorf("got %+v", table.Stats())
+		}
+		leave()
+		time.Sleep(MaxIdle + time.Second)
+		if err := table.read(streamed); err != errIdle || table.units != 0 || len(table.owners) != 0 {
+			t.Errorf("in the end, got %v, with %d units of %d users", err, table.units, len(table.owners))
+		}
+	})
+}
+
+func TestRG10_ADrainWaitsOnlyForSnapshotsInUse(t *testing.T) {
+	const limit = 8 * time.Second
+	for name, c := range map[string]struct {
+		use  func(*Table, uint64)
+		want time.Duration
+	}{
+		"an old first page":    {func(*Table, uint64) { time.Sleep(firstPageWait) }, 0},
+		"a new first page":     {func(*Table, uint64) {}, firstPageWait},
+		"a renewed first page": {(*Table).Renew, firstPageWait},
+		"a slow first page":    {func(t *Table, id uint64) { time.Sleep(2 * time.Second); t.Renew(id) }, nextReadWait},
+		"a second page":        {func(t *Table, id uint64) { _ = t.read(id) }, nextReadWait},
+		"a last page":          {func(t *Table, id uint64) { _ = t.read(id); t.Spare(id) }, 0},
+		"an open view":         {func(t *Table, id uint64) { _, _ = t.View(id, keyrange.Range{}, nil) }, limit},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var table Table
+			c.use(&table, table.abandon("ann", 1)[0])
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			began := time.Now()
+			left := table.Drain(ctx)
+			if took := time.Since(began); took != c.want || (left > 0) != (took == limit) {
+				t.Errorf("with %s, it has waited for %v and left %d", name, took, left)
+			}
+			if _, _, refusal := table.open("ann"); refusal != replica.ErrStopping {
+				t.Errorf("a new snapshot has the refusal %q", refusal)
+			}
+		})
+	}
 }
 
 func BenchmarkAddAtTheLimit(b *testing.B) {

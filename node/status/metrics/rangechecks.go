@@ -21,10 +21,10 @@ func addRangeChecks(b *catalog, from Sources) {
 		"Its rate is the average number of waiting writes.",
 		func(seconds float64) float64 { return seconds })
 
-	kept := section(b, "Kept snapshots", "A node keeps a snapshot for a slow View, an explicit snapshot, or the later pages of a consistent listing.",
+	kept := section(b, "Kept snapshots", "A node keeps a snapshot for a long scan, a slow View, an explicit snapshot, or the later pages of a listing.",
 		one(from.KV, (*kvserver.Server).KeptSnapshots))
 	kept.gauge("ringfort_kept_snapshots", "Snapshots that readers have opened on this node, and that have not expired.",
-		"An abandoned one counts for a minute if it is that of a listing, and otherwise for five.", func(s readsnapshots.Stats) float64 { return float64(s.Kept) })
+		"An abandoned one counts for a minute if it is that of a scan or a listing, and otherwise for five.", func(s readsnapshots.Stats) float64 { return float64(s.Kept) })
 	kept.counter("ringfort_kept_snapshots_refused_total", "Snapshots that were not kept, because the node or the user had too many.",
 		"It rises only if all that could give way are being read; run fewer scans at once.", func(s readsnapshots.Stats) float64 { return float64(s.Refused) })
 	kept.counter("ringfort_kept_snapshots_evicted_total", "Snapshots that have given way to newer ones before their readers had finished.",
@@ -32,7 +32,7 @@ func addRangeChecks(b *catalog, from Sources) {
 	kept.counter("ringfort_kept_snapshot_limit_misses_total", "Reads whose snapshot had given way to newer ones.",
 		"If it rises, close snapshots after use, or give applications their own users.", func(s readsnapshots.Stats) float64 { return float64(s.LimitMisses) })
 	kept.counter("ringfort_kept_snapshot_misses_total", "Reads whose snapshot was gone.",
-		"The causes are slow readers, limits, restarts, moves, purges and low disk space.", func(s readsnapshots.Stats) float64 { return float64(s.Missed) })
+		"The causes are idle readers, limits, restarts, purges and low disk space.", func(s readsnapshots.Stats) float64 { return float64(s.Missed) })
 }
 
 func checkResults(kv *kvserver.Server) []row[uint64] {

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb/gaps"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -28,7 +29,7 @@ type Class uint8
 const (
 	Limited   Class = iota // by the maximum of Views
 	Unlimited              // its opener bounds the number
-	Kept                   // it has only a snapshot, and its opener also bounds the age
+	Kept                   // it has only a snapshot, and its opener also bounds the idle time
 	classes
 )
 
@@ -37,7 +38,7 @@ type Pin struct {
 	Class Class // set before it is opened
 
 	views    *Views
-	replicas []*Replica       // the view ends when one of them stops
+	replicas []*Replica       // that it shows
 	shard    shardmap.ShardID // for errors; 0 for a view of the node
 	opened   time.Time
 
@@ -53,9 +54,9 @@ type Pin struct {
 // Iterators are what a Pin closes. They may be used only within Views.Open and Pin.Use.
 type Iterators struct {
 	Data     *pebble.Iterator
-	Index    *pebble.Iterator // a clone of Data, or nil
-	Snapshot *pebble.Snapshot // of a Kept view
-	Gaps     gaps.View        // begun before the others were opened (GP1)
+	Index    *pebble.Iterator      // a clone of Data, or nil
+	Snapshot *statedb.KeptSnapshot // of a Kept view
+	Gaps     gaps.View             // begun before the others were opened (GP1)
 }
 
 // work returns how often the iterators have sought, plus the records, tombstones and old versions that
@@ -142,9 +143,7 @@ func (v *Pin) endLocked(why error) {
 		}
 	}
 	if v.mu.Snapshot != nil {
-		if err := v.mu.Snapshot.Close(); err != nil {
-			v.views.logger.Warn("could not close a kept snapshot", "err", err)
-		}
+		v.mu.Snapshot.Close()
 	}
 	v.mu.Iterators = Iterators{}
 	v.views.leave(v)

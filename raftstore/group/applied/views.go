@@ -86,11 +86,21 @@ func (vs *Views) Count() int {
 // everyClass begins with Kept, because further views can be opened from those until they have ended (RG6).
 var everyClass = []Class{Kept, Limited, Unlimited}
 
-// EndOf closes the views of a replica that stops.
+// EndOf closes the views of the shard of a replica that stops. Views of the node continue, because what
+// they show stays true, and no other node could show their moment (RG10).
 func (vs *Views) EndOf(a *Replica, why error) {
+	for v := range vs.all(Limited, Unlimited) {
+		if v.shard != 0 && slices.Contains(v.replicas, a) {
+			v.end(why)
+		}
+	}
+}
+
+// EndDamaged closes all views that show a stopped replica whose data cannot be trusted.
+func (vs *Views) EndDamaged(a *Replica) {
 	for v := range vs.all(everyClass...) {
 		if slices.Contains(v.replicas, a) {
-			v.end(why)
+			v.end(v.Errorf(kverr.Unavailable, "%w", replica.ErrReplicaDamaged))
 		}
 	}
 }
@@ -106,6 +116,7 @@ func (vs *Views) EndKept(cause replica.NoSnapshot) {
 	for v := range vs.all(Kept) {
 		v.end(cause)
 	}
+	vs.engine.State().SettleSnapshots()
 }
 
 // End closes the open views of some classes. Their users get Unavailable with the reason.

@@ -67,11 +67,13 @@ func (n NoSnapshot) Error() string { return string(n) }
 
 // The causes that a store knows. After ErrOtherKeys, the snapshot still exists.
 const (
-	ErrOtherKeys       NoSnapshot = "the snapshot was kept for other keys"
-	ErrNoSlotsServed   NoSnapshot = "the node could serve none of the slots"
-	ErrReplicasChanged NoSnapshot = "a replica on the node was moved, merged or rebuilt, or the node is stopping"
-	ErrSnapshotPurged  NoSnapshot = "a purge of the change history has ended the snapshot"
-	ErrLowDiskSpace    NoSnapshot = "the node keeps no snapshots while its disk space is low"
+	ErrOtherKeys      NoSnapshot = "the snapshot was kept for other keys"
+	ErrNoSlotsServed  NoSnapshot = "the node could serve none of the slots"
+	ErrStopping       NoSnapshot = "the node is stopping"
+	ErrReplicaDamaged NoSnapshot = "a replica on the node was quarantined"
+	ErrPinnedMemory   NoSnapshot = "the snapshots of replicas that have left the node held too much memory"
+	ErrSnapshotPurged NoSnapshot = "a purge of the change history has ended the snapshot"
+	ErrLowDiskSpace   NoSnapshot = "the node keeps no snapshots while its disk space is low"
 )
 
 // Within describes a view of the same snapshot for fewer slots, which are sorted and disjoint.

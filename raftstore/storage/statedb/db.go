@@ -88,7 +88,7 @@ type DB struct {
 	tableBytes atomic.Int64
 	boundaries atomic.Pointer[[][]byte] // see SeparateShards; sorted
 	excising   chan struct{}            // holds one while tables are cut
-	excises    atomic.Uint64            // counts their starts and ends
+	kept       keptSnapshots
 
 	closing sync.RWMutex // guards closed
 	closed  bool
@@ -137,6 +137,7 @@ func (db *DB) Close() error {
 	if wasClosed {
 		return nil
 	}
+	db.SettleSnapshots()
 	return db.DB.Close()
 }
 

@@ -1,14 +1,20 @@
 package scans
 
 import (
+	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/raftstore/group/applied"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
+	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
+	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb/gaps"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file keeps the moment of a node view, so that further views can show it (RG6).
@@ -17,24 +23,24 @@ import (
 type kept struct {
 	service  *Service
 	pin      applied.Pin
-	snapshot *pebble.Snapshot // guarded by pin
+	snapshot *statedb.KeptSnapshot // guarded by pin
 	gaps     *gaps.Shared
-	excises  uint64 // that had ended before it was taken
+	rebuilds uint64 // of the key index, before it was taken
 	replicas []*applied.Replica
 	info     replica.NodeViewInfo
 	rows     viewRows
 }
 
 // keep returns a new snapshot and an iterator of it, or else why the node cannot keep one now.
-func (s *Service) keep(replicas []*applied.Replica) (*kept, *pebble.Iterator, replica.NoSnapshot) {
+func (s *Service) keep(replicas []*applied.Replica, slots []shardmap.Arc) (*kept, *pebble.Iterator, replica.NoSnapshot) {
 	if s.engine.Space().Level() != diskspace.OK {
 		return nil, nil, replica.ErrLowDiskSpace
 	}
 	k := &kept{service: s, replicas: replicas}
 	k.pin.Class = applied.Kept
 	err := s.opts.Views.Open(&k.pin, 0, replicas, func(held *applied.Iterators) error {
-		k.excises = s.engine.State().ExciseMark()
-		k.snapshot = s.engine.State().NewSnapshot()
+		k.rebuilds = s.engine.Index().Rebuilds()
+		k.snapshot = s.engine.State().KeepSnapshot(func(from, to []byte) bool { return readsSpan(slots, from, to) })
 		held.Snapshot = k.snapshot
 		k.gaps = held.Gaps.Share()
 		return nil
@@ -49,20 +55,26 @@ func (s *Service) keep(replicas []*applied.Replica) (*kept, *pebble.Iterator, re
 	return k, it, ""
 }
 
-// causeOf converts the error with which a snapshot has ended. A replica that stops gives its own reason.
+// readsSpan reports whether a view of some slots reads any of the stored keys in a span.
+func readsSpan(slots []shardmap.Arc, from, to []byte) bool {
+	overlaps := func(start, end []byte) bool { return bytes.Compare(start, to) < 0 && bytes.Compare(from, end) < 0 }
+	return overlaps(keyindex.Bounds()) || slices.ContainsFunc(slots, func(arc shardmap.Arc) bool { return overlaps(state.Span(arc)) })
+}
+
+// causeOf converts the error with which a snapshot has ended.
 func causeOf(err error) replica.NoSnapshot {
 	if cause, ok := errors.AsType[replica.NoSnapshot](err); ok {
 		return cause
 	}
-	return replica.ErrReplicasChanged
+	if errors.Is(err, statedb.ErrSnapshotDropped) {
+		return replica.ErrPinnedMemory
+	}
+	return replica.ErrStopping
 }
 
-// newIter looks for an excise afterward, because that removes data from snapshots but not from iterators.
 func (k *kept) newIter() (it *pebble.Iterator, err error) {
 	err = k.pin.Hold(func() error {
-		if it, err = k.snapshot.NewIter(nil); err == nil && k.service.engine.State().ExcisedSince(k.excises) {
-			return errors.Join(replica.ErrReplicasChanged, it.Close())
-		}
+		it, err = k.snapshot.NewIter()
 		return err
 	})
 	if err != nil {
@@ -77,6 +89,11 @@ func (k *kept) View(spec *replica.NodeReadSpec) (replica.NodeView, error) {
 	info, err := k.info.Within(spec.Slots)
 	if err != nil {
 		return nil, err
+	}
+	if k.service.engine.Index().Rebuilds() != k.rebuilds { // the snapshot still has the damaged index
+		for i := range info.Parts {
+			info.Parts[i].Indexed = false
+		}
 	}
 	v := &NodeView{engine: k.service.engine, info: info, rows: k.rows}
 	v.pin.Class = applied.Unlimited

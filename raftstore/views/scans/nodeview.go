@@ -20,7 +20,7 @@ import (
 )
 
 // NodeView is one consistent view of several replicas and of the key index. What is said about a
-// [group.View] holds for it too. It counts as one view, and ends when any of its replicas stops.
+// [group.View] holds for it too. It counts as one view, and outlasts replicas that are moved or merged.
 type NodeView struct {
 	engine    *storage.Engine
 	pin       applied.Pin
@@ -55,7 +55,7 @@ func (s *Service) NodeView(ctx context.Context, spec *replica.NodeReadSpec, usab
 	var k *kept
 	newIter := func() (it *pebble.Iterator, _ error) {
 		if spec.Keep {
-			k, it, v.info.NotKept = s.keep(replicas)
+			k, it, v.info.NotKept = s.keep(replicas, spec.Slots)
 		}
 		if k != nil {
 			v.iterators.Gaps = k.gaps.NewView()

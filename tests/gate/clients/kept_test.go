@@ -75,8 +75,9 @@ func TestRG6_APageHasItsSnapshotUntilThatGivesWay(t *testing.T) {
 			case "age":
 				for i := 0; i < 6 && err == nil; i++ {
 					_, _, err = app.page(keys, client.At(token))
-					time.Sleep(readsnapshots.MaxAge/6 + time.Second)
+					time.Sleep(readsnapshots.MaxIdle - time.Second)
 				}
+				lasts = true
 			case "a purge":
 				err = c.PurgeHistory(t.Context())
 			case "a low disk":
@@ -84,6 +85,7 @@ func TestRG6_APageHasItsSnapshotUntilThatGivesWay(t *testing.T) {
 				time.Sleep(10 * time.Second)
 			case "an excise":
 				err = c.Servers[0].Node().Store().Engine().State().Excise(t.Context(), []byte("\xfe"), []byte("\xff"))
+				lasts = true
 			case "a restart":
 				nodetest.Restart(t, c.Servers[0])
 			case "other keys":
@@ -105,7 +107,7 @@ func TestRG2_AnOrdinaryTokenNeedsUnchangedEarlierPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		app := openApplication(t, nodetest.Start(t, nodetest.Options{Nodes: 1}))
 		app.fill(3, account, "o")
-		_, token, _ := app.page(busyDir, client.Limit(1))
+		_, token, _ := app.page(busyDir, client.Piecewise(), client.Limit(1))
 		for _, want := range []error{nil, client.ErrChanged} {
 			if _, _, err := app.page(busyDir, client.At(token), client.StartAfter(account(0))); !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
@@ -120,7 +122,7 @@ func TestRG6_AbandonedListingsAreBounded(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 6, Configure: nodetest.WithAdmin})
 		app := openApplication(t, c)
 		want := func(when string, n int, err error) {
-			synctest.Wait()
+			time.Sleep(time.Second) // for the releases, which the client collects
 			kept, pinned := metric(t, c, "ringfort_kept_snapshots"), c.Servers[0].Node().Store().Engine().State().Metrics().Snapshots.Count
 			if err != nil || int(kept) != n || pinned != n {
 				t.Fatalf("%s, the node has %v snapshots and its database %d, want %d: %v", when, kept, pinned, n, err)
@@ -181,7 +183,7 @@ func TestRG6_LaterReadsAreCheckedAgainstTheWindow(t *testing.T) {
 						return nil
 					}
 					if runs == 2 && c.written == "after the snapshots" {
-						time.Sleep(readsnapshots.MaxAge + time.Second)
+						time.Sleep(readsnapshots.MaxLongIdle + time.Second)
 					}
 					other.put("e", "new")
 					if read == "get" {

@@ -129,8 +129,6 @@ func TestRG6_ANodeSaysWhyASnapshotHasEnded(t *testing.T) {
 		{"a pause", "not read for a minute"},
 		{"age", "five minutes"},
 		{"a release", "closed by its reader"},
-		{"a merge", "moved, merged"},
-		{"an excise", "moved, merged"},
 		{"a purge", "purge"},
 		{"a low disk", "disk space is low"},
 		{"a restart", "restarted"},
@@ -157,14 +155,9 @@ func TestRG6_ANodeSaysWhyASnapshotHasEnded(t *testing.T) {
 				id = reader.keep(kvv1.Keep_KEEP_RANGE)
 				time.Sleep(readsnapshots.MaxIdle + time.Second)
 			case "age":
-				time.Sleep(readsnapshots.MaxAge + time.Second)
+				time.Sleep(readsnapshots.MaxLongIdle + time.Second)
 			case "a release":
 				_, err = kvv1.NewSnapshotsClient(reader.conn).Release(t.Context(), &kvv1.SnapshotReleaseRequest{Snapshot: id})
-			case "a merge":
-				_, err = c.Merge(t, &adminv1.MergeShardRequest{Shard: 2})
-				time.Sleep(10 * time.Second)
-			case "an excise":
-				err = c.Servers[0].Node().Store().Engine().State().Excise(t.Context(), []byte("\xfe"), []byte("\xff"))
 			case "a purge":
 				err = c.PurgeHistory(t.Context())
 			case "a low disk":

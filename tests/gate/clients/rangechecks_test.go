@@ -155,7 +155,8 @@ func TestRG2_AKeyNeverExpiresSilentlyBetweenPages(t *testing.T) {
 
 func TestRG2_AnInterruptedScanContinuesOnlyIfTheRestIsUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{Nodes: 1, WrapDisk: nodetest.BenchmarkDisk})), t.Context()
+		c := nodetest.Start(t, nodetest.Options{Nodes: 1, WrapDisk: nodetest.BenchmarkDisk})
+		app, ctx := openApplication(t, c), t.Context()
 		const files = 40 // more than the connection buffers
 		for i := range files {
 			app.put(fmt.Sprintf("d/%02d", i), string(make([]byte, 1<<19)))
@@ -166,7 +167,9 @@ func TestRG2_AnInterruptedScanContinuesOnlyIfTheRestIsUnchanged(t *testing.T) {
 			for _, got = range app.Scan(ctx, busyDir, client.Consistent(), client.WithReport(&report)) {
 				if report.Items == 1 && got == nil {
 					app.put(written, "new")
-					time.Sleep(6 * time.Minute) // the kept snapshot expires too
+					c.Network.CutBoth(0, nodetest.Outside)
+					time.Sleep(2 * time.Minute) // the node drops the snapshot of a client that seems dead
+					c.Network.HealBoth(0, nodetest.Outside)
 				}
 			}
 			if !errors.Is(got, want) || report.Resumed == 0 || (report.Items == files) != (want == nil) {

@@ -44,6 +44,7 @@ func TestRG5_ASlowLoopKeepsItsSnapshot(t *testing.T) {
 	for _, loop := range []slowLoop{
 		{name: "steady for longer than a snapshot lasts", keys: 36_000, size: 1, wait: steadily(10 * time.Millisecond)},
 		{name: "one long pause", keys: 20_000, size: 1, wait: pauseAt(10, 70*time.Second)},
+		{name: "a pause of many minutes", keys: 8000, size: 1, wait: pauseAt(10, 11*time.Minute)},
 		{name: "a limit", keys: 20_000, size: 1, limit: 19_000, wait: pauseAt(10, 70*time.Second)},
 		{name: "a source that the loop reaches late", keys: 38_000, size: 1, sources: true, wait: steadily(3 * time.Millisecond)},
 		{name: "a pause in a large range", keys: 120, size: large, wait: pauseAt(10, 70*time.Second)},
@@ -77,7 +78,7 @@ func (loop slowLoop) run(t *testing.T) {
 	}
 	app, value := openApplication(t, c), strings.Repeat("o", loop.size)
 	app.fill(loop.keys, key, value)
-	var report client.ScanReport // only to count sources, since it also makes the nodes keep snapshots
+	var report client.ScanReport // only to count sources, since it makes the scan a listing
 	opts := []client.ScanOption{client.Consistent()}
 	want := loop.keys
 	if loop.sources {
@@ -98,7 +99,7 @@ func (loop slowLoop) run(t *testing.T) {
 		time.Sleep(loop.wait(seen))
 		seen++
 	}
-	if seen != want || loop.sources && report.Streams != 2 {
+	if seen != want || loop.sources && report.Streams-report.Resumed != 2 {
 		t.Errorf("the loop has had %d of %d items, from %d streams", seen, want, report.Streams)
 	}
 }
@@ -124,7 +125,7 @@ func TestRG5_ASlowPageKeepsTheSnapshotOfItsListing(t *testing.T) {
 }
 
 func TestRG5_ReadingAheadIsBoundedAndEndsWithTheScan(t *testing.T) {
-	const size, most = 64 << 10, 7 << 20
+	const size, most = 64 << 10, 2 << 20
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 1})
 		app := openApplication(t, c)
@@ -138,7 +139,7 @@ func TestRG5_ReadingAheadIsBoundedAndEndsWithTheScan(t *testing.T) {
 				continue
 			}
 			time.Sleep(10 * time.Second)
-			if sent := c.Network.Carried(0, nodetest.Outside) - before; sent < 4<<20 || sent > most {
+			if sent := c.Network.Carried(0, nodetest.Outside) - before; sent > most {
 				t.Errorf("the node has sent %d bytes to a loop that waits", sent)
 			}
 		}

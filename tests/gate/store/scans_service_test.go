@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-func TestANodeViewEndsWithItsReplica(t *testing.T) {
+func TestRG10_ANodeViewEndsWithItsReplicaOnlyIfThatIsDamaged(t *testing.T) {
 	grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
 		s := scans.New(r.Engine(), scans.Options{
 			Self: r.Node(), Clock: r.Env.Clock, Polls: r.Env.Reads.Polls(), Views: r.Env.Views, Groups: r.Groups, Group: r.Find,
@@ -26,8 +26,10 @@ func TestANodeViewEndsWithItsReplica(t *testing.T) {
 			t.Errorf("got %+v, want version %d from the leader", info, version)
 		}
 		r.Stop()
-		if err := view.Use(func(scan.NodeCursors) error { return nil }); kverr.KindOf(err) != kverr.Closed {
-			t.Errorf("after the stop the view got %v, want Closed", err)
+		grouptest.Must(t, view.Use(func(scan.NodeCursors) error { return nil }))
+		r.Env.Views.EndDamaged(r.Applied())
+		if err := view.Use(func(scan.NodeCursors) error { return nil }); kverr.KindOf(err) != kverr.Unavailable {
+			t.Errorf("after a quarantine the view got %v, want Unavailable", err)
 		}
 	})
 }
