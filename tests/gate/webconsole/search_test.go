@@ -197,7 +197,7 @@ func TestUI1_SearchesCountsAndHintsCoverOnlyReadableKeys(t *testing.T) {
 }
 
 func TestUI8_NoWriterWaitsForAPageOfKeys(t *testing.T) {
-	options := nodetest.Options{Nodes: 3, Shards: 4, Latency: time.Millisecond, Configure: nodetest.WithAdmin}
+	options := nodetest.Options{Nodes: 3, Shards: 4, Latency: time.Millisecond}
 	withCluster(t, options, func(t *testing.T, c cluster, b *browser) {
 		kv, err := client.Open(t.Context(), c.Servers[0].Address(), client.WithDialer(c.Dial))
 		if err != nil {
@@ -211,8 +211,9 @@ func TestUI8_NoWriterWaitsForAPageOfKeys(t *testing.T) {
 		for w := range 8 {
 			writers.Go(func() {
 				for !stop.Load() {
-					if _, err := kv.Put(t.Context(), fmt.Sprint("busy/", w), nil); err != nil {
-						t.Error(err)
+					var write client.Explanation
+					if _, err := kv.Put(t.Context(), fmt.Sprint("busy/", w), nil, client.Explain(&write)); err != nil || write.Hold > 0 {
+						t.Errorf("a write has waited for %v: %v", write.Hold, err)
 						return
 					}
 				}
@@ -221,12 +222,6 @@ func TestUI8_NoWriterWaitsForAPageOfKeys(t *testing.T) {
 		for range 5 {
 			b.open("/ui/data?prefix=busy/")
 			b.open(searchFor("b*1"))
-		}
-		for node := range c.Servers {
-			series, _ := c.Scrape(t, node)
-			if held, found := series["ringfort_range_held_write_seconds_total"]; !found || held > 0 {
-				t.Errorf("on node %d, writes have waited for %v s; the metric exists: %t", node, held, found)
-			}
 		}
 	})
 }
