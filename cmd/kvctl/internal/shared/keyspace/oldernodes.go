@@ -18,23 +18,23 @@ func WarnOfOlderNodes(out *output.Printer) {
 	out.Note("warning: reading the keys at different moments, as with --piecewise, because some nodes are not upgraded yet")
 }
 
-// WithOlderNodes returns a Scanner that scans from, and continues with a piecewise scan of c if the nodes are
-// too old for that. kvctl is upgraded before the nodes, and its commands must keep working meanwhile.
-func WithOlderNodes(out *output.Printer, from Scanner, c *client.Client) Scanner {
-	return &fallback{out: out, from: from, client: c}
+// WithOlderNodes returns a Scanner that scans from, or else current piecewise if the nodes are too old.
+// kvctl is upgraded before the nodes, and its commands must keep working meanwhile.
+func WithOlderNodes(out *output.Printer, from, current Scanner) Scanner {
+	return &fallback{out: out, from: from, current: current}
 }
 
 type fallback struct {
-	out    *output.Printer
-	from   Scanner // nil once the nodes have refused it
-	client *client.Client
+	out     *output.Printer
+	from    Scanner // nil once the nodes have refused it
+	current Scanner
 }
 
 // Scan implements Scanner.
 func (f *fallback) Scan(ctx context.Context, keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
 	return func(yield func(client.Item, error) bool) {
 		if f.from == nil || f.refuses(f.from.Scan(ctx, keys, opts...), yield) {
-			f.client.Scan(ctx, keys, append(slices.Clip(opts), client.Piecewise())...)(yield)
+			f.current.Scan(ctx, keys, append(slices.Clip(opts), client.Piecewise())...)(yield)
 		}
 	}
 }
