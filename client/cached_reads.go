@@ -73,10 +73,9 @@ func (c *Client) leased(one *call, key string) *readcache.State {
 }
 
 // getManyCached is GetMany through the cache. It waits for no other reads.
-func (c *Client) getManyCached(ctx context.Context, calls []call, keys []string) []GetResult {
+func (c *Client) getManyCached(ctx context.Context, d *driver, calls []call, keys []string) []GetResult {
 	results := make([]GetResult, len(calls))
 	reads, answers := make([]readcache.Read, len(calls)), make([]*readcache.State, len(calls))
-	d := newDriver(c, calls)
 	d.checkSessions(ctx)
 	for i := range calls {
 		one := &calls[i]

@@ -48,6 +48,7 @@ type call struct {
 	// Of a read: the version that the answer must reflect, at the level Session, and
 	// the version whose value the client has already.
 	minVersion, knownVersion uint64
+	floor                    uint64          // of a get with together: a version of its shard from before all gets of its round
 	leasePrefix              *leasing.Prefix // not nil if the read asks for a cache lease
 	leaseResult              LeaseResult
 	spreadable               bool // a follower may serve it while the leader is busy
@@ -295,7 +296,6 @@ const (
 	verbDeleteRange
 	verbWatch
 	verbUpdate
-	verbGetAtomic
 	verbCommand
 	verbView
 	verbSnapshot
@@ -324,7 +324,6 @@ var verbs = [...]struct {
 	verbDeleteRange: {"delete range", 0, 0},
 	verbWatch:       {"watch", 0, optKeysOnly | optReplica | optAnyType},
 	verbUpdate:      {"update", 0, optIdentity | optSession | optCrossSlot | optExplain | optConsistentReads},
-	verbGetAtomic:   {"get atomic", 0, optReads&^optKeysOnly | optWithoutCache},
 	verbCommand:     {"command", kvv1.OperationKind_OPERATION_KIND_COLLECTION, 0},
 	verbView:        {"view", 0, optSession | optExplain | optConsistentReads},
 	verbSnapshot:    {"snapshot", 0, 0},

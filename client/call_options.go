@@ -316,6 +316,7 @@ type params struct {
 	ifNotVersion uint64
 	keysOnly     bool
 	readTimeout  time.Duration
+	together     uint64 // not 0 if the gets should show one moment
 	command      []byte // to run on a collection
 
 	session     *Session     // collects
@@ -396,8 +397,6 @@ func (p *params) checkCombination(v verb) string {
 	case v == verbBegin && p.identity == identityGiven:
 		return "WithRequestID cannot be used with Begin, because a second transaction may read other values: " +
 			"check and write a key that marks the work as done"
-	case v == verbGetAtomic && p.level != kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE:
-		return "an atomic read is always linearizable: use GetMany for other consistency levels"
 	}
 	return ""
 }

@@ -330,7 +330,7 @@ func (b *frameBuilder) add(i int, c *call, own *clientSession) *kvv1.Operation {
 		if op.AnyType = c.anyType(); len(c.value) > 0 {
 			op.Value = b.copy(c.value)
 		}
-		op.Spread = c.try.isSpread()
+		op.Spread, op.Together = c.try.isSpread(), c.together
 		op.WantLease, op.LeaseIfPresent = c.leasePrefix != nil, c.used&optLeaseIfPresent != 0
 		return op
 	}

@@ -345,7 +345,9 @@ func (n *conn) checkHello(address string, f *kvv1.ServerFrame) ([]leaderMove, er
 	if err := n.client.topology.acceptHello(n, f); err != nil {
 		return nil, err
 	}
-	return n.updateTopology(f), nil
+	moved := n.updateTopology(f)
+	n.client.topology.noteArcVersions(h.GetVersions())
+	return moved, nil
 }
 
 // checkClusterVersion refuses a frame that brings the map of a cluster that is too old.

@@ -94,7 +94,7 @@ func TestBusyNodeIsWaitedFor(t *testing.T) {
 			keys[i] = fmt.Sprint(i)
 		}
 		began := time.Now()
-		if _, err := c.GetMany(within(t, 20*time.Second), keys); err != nil {
+		if _, err := c.GetMany(within(t, 20*time.Second), keys, Piecewise()); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < 4900*time.Millisecond || took > 8*time.Second {

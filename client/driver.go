@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -21,6 +22,10 @@ type driver struct {
 	timerAt  instant // what the timer is set for; 0: not set
 	deadline instant // 0: not set yet
 	began    instant // when the deadline was set
+
+	// At cutoff, unless that is 0, the open calls time out if needsTimeLeft says so.
+	cutoff        instant
+	needsTimeLeft func() bool
 
 	open     int     // calls that have not ended
 	live     int     // attempts under way
@@ -106,7 +111,7 @@ func (d *driver) run(ctx context.Context) {
 				continue
 			}
 		}
-		d.setTimer(d.deadline)
+		d.setTimer(cmp.Or(d.cutoff, d.deadline))
 		select {
 		case c := <-d.done:
 			d.attemptEnded(c)
@@ -237,9 +242,13 @@ func (d *driver) drainDone() {
 // is over and checks attempts that may have timed out.
 func (d *driver) timerFired() {
 	now := d.client.now()
-	if now >= d.deadline {
+	atCutoff := d.cutoff != 0 && now >= d.cutoff
+	if now >= d.deadline || atCutoff && d.needsTimeLeft() {
 		d.abandon(context.DeadlineExceeded)
 		return
+	}
+	if atCutoff {
+		d.cutoff = 0
 	}
 	// Checking all calls takes time, so with many calls the timer fires less often.
 	earliest := now + time.Duration(len(d.calls))*time.Microsecond

@@ -98,6 +98,7 @@ func shown(results []client.GetResult, err error) string {
 func withAtomicReaders(t *testing.T, test func(t *testing.T, s *stage, read func() string)) {
 	for name, read := range map[string]func(s *stage) string{
 		"GetAtomic": func(s *stage) string { return shown(s.caller.GetAtomic(s.t.Context(), []string{x, y})) },
+		"GetMany":   func(s *stage) string { return shown(s.caller.GetMany(s.t.Context(), []string{x, y})) },
 		"Update": func(s *stage) string {
 			var results []client.GetResult
 			err := s.caller.Update(s.t.Context(), func(tx *client.Tx) (err error) {
@@ -118,6 +119,7 @@ func withAtomicReaders(t *testing.T, test func(t *testing.T, s *stage, read func
 
 func TestAtomicReadsOfIdleKeysTakeNoLocks(t *testing.T) {
 	withAtomicReaders(t, func(t *testing.T, s *stage, read func() string) {
+		_, _ = s.caller.Get(t.Context(), z) // so its hello precedes the write
 		s.set(y, "1")
 		txns, gets := s.count(kvtest.Txn), s.count(kvtest.Get)
 		if got := read(); got != "(none) 1" || txns.Hits() != 0 || gets.Hits() != 4 {
@@ -192,7 +194,7 @@ func TestAtomicReadsOfBusyKeysFallBackToLocks(t *testing.T) {
 func TestAtomicReadsOfAnAbsentKeyInABusyShard(t *testing.T) {
 	withAtomicReaders(t, func(t *testing.T, s *stage, read func() string) {
 		s.set(y, "1")
-		if got := s.keepChanging(read, func(int) { s.set("{"+x+"}neighbor", "") }); got != "(none) 1" {
+		if got := s.keepChanging(read, func(int) { s.set("{"+x+"}neighbor", none) }); got != "(none) 1" {
 			t.Errorf("read %q", got)
 		}
 	})
@@ -204,7 +206,7 @@ func TestALockingReadIsRepeatedAndNeverInDoubt(t *testing.T) {
 		large := strings.Repeat("v", 64<<10)
 		s.set(y, large)
 		read := func() string { return shown(s.caller.GetAtomic(t.Context(), []string{x, y})) }
-		write := func(int) { s.set("{"+x+"}neighbor", "") }
+		write := func(int) { s.set("{"+x+"}neighbor", none) }
 		dropped := s.DropReply(kvtest.Match{Kind: kvtest.Txn, Key: y})
 		if got := s.keepChanging(read, write); got != "(none) "+large || dropped.Hits() != 1 {
 			t.Errorf("read %.100q after %d lost answers", got, dropped.Hits())
@@ -236,31 +238,14 @@ func TestGetAtomicReturnsAResultPerKey(t *testing.T) {
 	})
 }
 
-func TestGetAtomicRefusesWhatATransactionCouldNotRead(t *testing.T) {
+func TestGetAtomicRefusesLessThanOneMoment(t *testing.T) {
 	onStage(t, func(t *testing.T, s *stage) {
-		var keys []string
-		for i := range 32_500 {
-			keys = append(keys, fmt.Sprint("k", i))
-		}
-		if _, err := s.caller.GetAtomic(t.Context(), keys); !errors.Is(err, client.ErrTooLarge) {
-			t.Errorf("32,500 keys: %v", err)
-		}
-		wide := kvtest.NewServer(t, kvtest.WithShards(130)).Client()
-		if _, err := wide.GetAtomic(t.Context(), keys[:1024]); !errors.Is(err, client.ErrTooLarge) {
-			t.Errorf("130 shards: %v", err)
-		}
-		for _, key := range keys[:9] {
-			s.set(key, strings.Repeat("v", 1<<20))
-		}
-		if _, err := s.caller.GetAtomic(t.Context(), keys[:9]); !errors.Is(err, client.ErrTooLarge) {
-			t.Errorf("9 MiB: %v", err)
-		}
-		for _, opt := range []client.ReadOption{client.Any(), client.KeysOnly(), client.IfNotVersion(1)} {
-			if _, err := s.caller.GetAtomic(t.Context(), keys[:1], opt); !errors.Is(err, client.ErrInvalid) {
+		for _, opt := range []client.ReadOption{client.Any(), client.Piecewise()} {
+			if _, err := s.caller.GetAtomic(t.Context(), []string{x, y}, opt); !errors.Is(err, client.ErrInvalid) {
 				t.Errorf("an option that does not apply: %v", err)
 			}
 		}
-		if _, err := s.caller.GetAtomic(t.Context(), []string{x, ""}); !errors.Is(err, client.ErrInvalid) {
+		if results, err := s.caller.GetAtomic(t.Context(), []string{x, ""}); !errors.Is(err, client.ErrInvalid) || results != nil {
 			t.Errorf("an empty key: %v", err)
 		}
 	})

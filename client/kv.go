@@ -278,40 +278,6 @@ type WriteResult struct {
 	Err          error
 }
 
-// GetMany reads several keys and returns one result per key, in order. Each read is
-// independent and linearizable by default; together they are not a snapshot. The error is
-// nil if every read returned an item or [ErrNotFound]. Otherwise it is the error of one of
-// the failed reads.
-func (c *Client) GetMany(ctx context.Context, keys []string, opts ...ReadOption) (results []GetResult, err error) {
-	var asked params
-	for _, opt := range opts {
-		opt.read(&asked)
-	}
-	asked.rejectExplain()
-	calls := make([]call, len(keys))
-	for i, key := range keys {
-		calls[i].params = &asked
-		calls[i].fill(c, verbGet, key, nil)
-		calls[i].spreadable = true
-	}
-	ctx, t := c.trace(ctx, verbGet, len(keys))
-	defer t.end(calls, &err)
-	if c.useCache(ctx, &asked) {
-		results = c.getManyCached(ctx, calls, keys)
-		return results, worst(calls)
-	}
-	newDriver(c, calls).run(ctx)
-	results = make([]GetResult, len(keys))
-	for i := range calls {
-		if calls[i].err != nil {
-			results[i].Err = calls[i].err
-			continue
-		}
-		results[i].Item, results[i].Err = calls[i].item(keys[i])
-	}
-	return results, worst(calls)
-}
-
 // PutMany writes several pairs and returns one result per pair, in order. Each write is
 // independent and is applied at most once. The order of two writes to the same key is
 // undefined. The options apply to every write. [WithRequestID] is rejected, because a

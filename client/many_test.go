@@ -81,7 +81,7 @@ func TestManyReportsTheWorst(t *testing.T) {
 			return success(op)
 		})
 		c := w.open("n1:7400")
-		gets, err := c.GetMany(context.Background(), []string{"a", "missing"})
+		gets, err := c.GetMany(context.Background(), []string{"a", "missing"}, Piecewise())
 		if err != nil || !errors.Is(gets[1].Err, ErrNotFound) {
 			t.Fatal(err, gets[1].Err)
 		}

@@ -57,7 +57,7 @@ func (k *keeper) confirmMissing(ctx context.Context, suspects []*Registration) (
 	if len(suspects) == 0 {
 		return nil
 	}
-	results, _ := k.client.GetMany(ctx, registeredKeys(suspects), KeysOnly(), WithoutCache())
+	results, _ := k.client.GetMany(ctx, registeredKeys(suspects), KeysOnly(), WithoutCache(), Piecewise())
 	for i, r := range suspects {
 		switch got := results[i]; {
 		case errors.Is(got.Err, ErrNotFound), got.Err == nil && got.Item.Version != r.Version():

@@ -81,7 +81,7 @@ func TestTracerSeesEveryCall(t *testing.T) {
 			_, err := c.Txn().If(client.KeyPresent("{a}3")).Then(client.OpGet("{a}1")).Commit(ctx)
 			return err
 		}, client.CallInfo{Op: "txn", Keys: 2, Attempts: 1, Shard: 1}},
-		{"GetAtomic", func() error { _, err := c.GetAtomic(ctx, keys); return err }, client.CallInfo{Op: "get atomic", Keys: 2, Attempts: 1}},
+		{"GetAtomic", func() error { _, err := c.GetAtomic(ctx, keys); return err }, client.CallInfo{Op: "get", Keys: 2, Attempts: 1}},
 		{"View", func() error {
 			return c.View(ctx, func(tx *client.Tx) error { _, err := tx.Get("{a}1"); return err })
 		}, client.CallInfo{Op: "view", Keys: 1, Attempts: 1}},

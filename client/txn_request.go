@@ -134,7 +134,7 @@ func (b *txnBuilder) operation(op *Op) *kvv1.Leaf {
 	key := b.take(op.verb, op.key, op.value, op.params.check(op.verb))
 	return &kvv1.Leaf{
 		Kind: verbs[op.verb].kind, Key: key, Value: append([]byte(nil), op.value...),
-		Expiry: op.expiry, TtlUs: op.ttl, Delta: op.delta, WantPrevious: op.previous,
+		Expiry: op.expiry, TtlUs: op.ttl, Delta: op.delta, WantPrevious: op.previous, AnyType: op.anyType(),
 	}
 }
 

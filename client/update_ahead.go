@@ -165,8 +165,9 @@ func (tx *Tx) readAhead(ctx context.Context, steps []readStep, contended []strin
 	slices.Reverse(scans) // the first to be used has the longest to wait in any case
 	ctx, cancel := context.WithTimeout(ctx, min(max(2*saves, minAheadWait), longest))
 	defer cancel()
-	items := a.fetch(ctx, tx.rounds, keys, scans)
-	discarded := !tx.reconcileAhead(ctx, a, items)
+	tx.floor = tx.rounds.versionsSeen()
+	items, oneMoment := a.fetch(ctx, tx.rounds, keys, scans)
+	discarded := !oneMoment && !tx.reconcileAhead(ctx, a, items)
 	a.fetched = a.client.now()
 	if len(keys)+len(scans) > 0 {
 		tx.aheadGain = began - a.fetched
@@ -198,8 +199,9 @@ func (step readStep) reads(name string) bool {
 	return found
 }
 
-// fetch keeps the results that have arrived, and returns those of the keys.
-func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans []*aheadScan) []Item {
+// fetch keeps the results that have arrived, and returns those of the keys. oneMoment says that all results
+// are known to have held together.
+func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans []*aheadScan) (items []Item, oneMoment bool) {
 	var next, size atomic.Int64
 	var workers sync.WaitGroup
 	for range min(len(scans), maxScansAhead) {
@@ -209,7 +211,7 @@ func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans [
 			}
 		})
 	}
-	items, err := r.read(ctx, unread(keys))
+	items, calls, err := r.get(ctx, unread(keys))
 	workers.Wait()
 	if err != nil {
 		clear(a.items)
@@ -222,7 +224,7 @@ func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans [
 			a.scans[s.shape] = s
 		}
 	}
-	return items
+	return items, len(a.scans) == 0 && showOneMoment(calls)
 }
 
 // fetch runs the scan, unless the items of all scans already have the size of a transaction's reads.

@@ -71,34 +71,21 @@ func (tx *Tx) readItems() (items []Item) {
 }
 
 // findChanged returns a key or a range that has changed since it was read. It has no limits, and takes no
-// locks. An absent key may have come and gone, so it is looked up in the history like a range.
+// locks. An absent key that may have come and gone is looked up in the history like a range.
 func (r *rounds) findChanged(ctx context.Context, items []Item, scans []txScan) (changed string, err error) {
-	var present []Item
-	scans = slices.Clip(scans)
-	for _, item := range items {
-		if item.Version != 0 {
-			present = append(present, item)
-			continue
-		}
-		slot := slotOf(item.Key)
-		since := Token{ranges: []versionRange{{slot, slot + 1, item.Served.ShardVersion}}}
-		scans = append(scans, scanOf(Key(item.Key), since))
-	}
-	again, err := r.read(ctx, present)
+	again, calls, err := r.get(ctx, items)
 	if err != nil {
 		return "", err
 	}
-	if changed := firstChanged(present, again); changed != "" {
-		return changed, nil
-	}
-	return r.findChangedRange(ctx, scans, nil)
-}
-
-func firstChanged(before, after []Item) string {
-	for i := range after {
-		if after[i].Version != before[i].Version {
-			return after[i].Key
+	scans = slices.Clip(scans)
+	for i, item := range items {
+		if again[i].Version != item.Version {
+			return item.Key, nil
+		}
+		if item.Version == 0 && !calls[i].isUnwrittenSince(item.Served.ShardVersion) {
+			since := Token{ranges: []versionRange{{calls[i].slot, calls[i].slot + 1, item.Served.ShardVersion}}}
+			scans = append(scans, scanOf(Key(item.Key), since))
 		}
 	}
-	return ""
+	return r.findChangedRange(ctx, scans, nil)
 }

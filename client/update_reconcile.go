@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -64,25 +63,24 @@ func (tx *Tx) read(keys []string) ([]Item, error) {
 	}
 	r := tx.rounds
 	before := r.versionsSeen()
-	items, err := r.read(ctx, unread(keys))
+	items, calls, err := r.get(ctx, unread(keys))
 	if err != nil {
 		return nil, err
 	}
-	floor := r.versionsSeen()
-	if quiet, err := tx.areQuiet(ctx, items); quiet || err != nil {
-		return items, err
+	if len(tx.reads)+len(tx.scans) > 0 || tx.ahead != nil { // otherwise a move is free, and gives a later floor
+		if quiet, err := tx.areQuiet(ctx, calls); quiet || err != nil {
+			return items, err
+		}
 	}
-	var unsettled []Item // they have no moment of their own
-	switch {
-	case len(items) == 1:
-		floor = before // the get's own shard version can follow a transaction that has locked its key meanwhile
-	case valueBytes(items) <= maxTxnRead && r.mayLock(items):
-		items, err = r.settle(ctx, keys, items)
-	default:
-		unsettled = items
+	floor := before // a get's own shard version can follow a transaction that has locked its key meanwhile
+	if slots, version, ok := commonVersion(calls); ok {
+		floor.ranges = raised(floor.ranges, slots, version)
+	} else if !showOneMoment(calls) {
+		floor = r.versionsSeen()
+		items, err = r.settle(ctx, items)
 	}
 	if err == nil {
-		err = tx.moveMoment(ctx, floor, unsettled, selections)
+		err = tx.moveMoment(ctx, floor, selections)
 	}
 	return items, err
 }
@@ -137,7 +135,7 @@ func (tx *Tx) reconcileScan(keys Keys, position Token) error {
 		return err
 	}
 	tx.rounds.sawPosition(position)
-	return tx.moveMoment(tx.ctx, tx.rounds.versionsSeen(), nil, []Keys{keys})
+	return tx.moveMoment(tx.ctx, tx.rounds.versionsSeen(), []Keys{keys})
 }
 
 // isSamePosition reports whether no shard of a scan has had a write since the earlier versions.
@@ -162,16 +160,17 @@ func (tx *Tx) scanError(err error, read *txScan) error {
 }
 
 // areQuiet reports whether keys that were just read have not been written since before the moment.
-func (tx *Tx) areQuiet(ctx context.Context, items []Item) (bool, error) {
+func (tx *Tx) areQuiet(ctx context.Context, calls []call) (bool, error) {
 	var absent []Keys
-	for _, item := range items {
-		floor := tx.floor.at(slotOf(item.Key))
+	for i := range calls {
+		c := &calls[i]
+		floor := tx.floor.at(c.slot)
 		switch {
-		case isUnwrittenSince(item, floor), isUnwrittenSince(item, tx.known.at(slotOf(item.Key))):
-		case floor == 0, item.Version != 0:
+		case c.isUnwrittenSince(floor), c.isUnwrittenSince(tx.known.at(c.slot)):
+		case floor == 0, c.answer.GetFound():
 			return false, nil
 		default: // it may have been deleted since
-			absent = append(absent, Key(item.Key))
+			absent = append(absent, Key(string(c.key)))
 		}
 	}
 	return tx.areQuietRanges(ctx, absent)
@@ -190,8 +189,8 @@ func (tx *Tx) areQuietRanges(ctx context.Context, selections []Keys) (bool, erro
 }
 
 // moveMoment moves to the moment of the newest read, which floor precedes, or returns a conflict.
-func (tx *Tx) moveMoment(ctx context.Context, floor Token, unsettled []Item, newest []Keys) error {
-	changed, err := tx.rounds.findChanged(ctx, slices.Concat(tx.readItems(), unsettled), tx.scannedRanges())
+func (tx *Tx) moveMoment(ctx context.Context, floor Token, newest []Keys) error {
+	changed, err := tx.rounds.findChanged(ctx, tx.readItems(), tx.scannedRanges())
 	if changed == "" && err == nil {
 		changed, err = tx.findLostLock(ctx)
 	}

@@ -1,12 +1,14 @@
 package client
 
 import (
+	"cmp"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file remembers the shard versions in the client's responses. Each was applied before any later call
-// began, so a key that is no newer has had its value since then, and needs no check (RG9).
+// This file tells from shard versions whether gets show one moment. The client remembers those in its responses.
+// Each was applied before any later call began, so a key that is no newer has had its value since then (RG9).
 
 // noteVersions takes a successful answer. A node that relays it may not know the slots of its version.
 func (t *topology) noteVersions(c *call, a *kvv1.Answer) {
@@ -49,11 +51,58 @@ func (r *route) knownVersion() uint64 {
 	return r.version.Load()
 }
 
-// isUnwrittenSince reports whether a key has had its state from a shard version until a linearizable read. An
-// absent key may have been deleted by any later write. A shard below the version has lost writes in a repair.
-func isUnwrittenSince(item Item, version uint64) bool {
-	if item.Version == 0 {
-		return version != 0 && item.Served.ShardVersion == version
+// askTogether prepares gets that should show one moment. They share their params.
+func (c *Client) askTogether(calls []call) {
+	calls[0].together = c.together.Add(1)
+	for i := range calls {
+		calls[i].floor = max(calls[i].floor, c.topology.lookup(shardmap.SlotOf(calls[i].key)).knownVersion())
 	}
-	return item.Version <= version && version <= item.Served.ShardVersion
+}
+
+// isUnwrittenSince reports whether a key has had its state from a shard version until its linearizable get. An
+// absent key may have been deleted by any later write, unless the node rules that out. A shard that is below the
+// version has lost writes in a repair.
+func (c *call) isUnwrittenSince(version uint64) bool {
+	a := c.answer
+	since := a.GetVersion()
+	if !a.GetFound() {
+		since = cmp.Or(a.GetAbsentSince(), a.GetShardVersion())
+	}
+	return since <= version && version <= a.GetShardVersion()
+}
+
+// showOneMoment reports whether the answered gets certainly show states that existed together.
+func showOneMoment(calls []call) bool {
+	answered, quiet := 0, true
+	for i := range calls {
+		if c := &calls[i]; c.answer != nil {
+			answered++
+			quiet = quiet && c.isUnwrittenSince(c.floor)
+		}
+	}
+	if answered <= 1 || quiet {
+		return true
+	}
+	_, _, ok := commonVersion(calls)
+	return ok
+}
+
+// commonVersion returns the version at which one shard has had the states of all answered gets. None of the
+// keys may have been locked, or the version could lack a transaction that is ordered before it (ADR 0093).
+func commonVersion(calls []call) (slots shardmap.Arc, version uint64, ok bool) {
+	for i := range calls {
+		c := &calls[i]
+		switch {
+		case c.answer == nil:
+		case !c.answer.GetSettled(), c.try.relay, ok && c.arc(c.answer) != slots:
+			return slots, 0, false
+		case !ok || c.answer.GetShardVersion() < version:
+			slots, version = c.arc(c.answer), c.answer.GetShardVersion()
+			ok = true
+		}
+	}
+	for i := range calls {
+		ok = ok && (calls[i].answer == nil || calls[i].isUnwrittenSince(version))
+	}
+	return slots, version, ok
 }

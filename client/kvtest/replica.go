@@ -64,6 +64,7 @@ func (sh *shard) answer(r *replica.Read, err error) {
 		return
 	}
 	values, err := sh.read(r)
+	r.LockedMeanwhile = r.WantLocks && sh.locks.Busy() && len(sh.locks.Writers(r.Keys...)) > 0
 	r.Done(values, sh.machine.LastVersion(), err)
 }
 
@@ -93,6 +94,17 @@ func (sh *shard) Locks() *locks.Table { return sh.locks }
 
 // CachedVersion implements kvserver.Group: only the apply loop may read the store.
 func (sh *shard) CachedVersion([]byte) (uint64, bool) { return 0, false }
+
+// AbsentSince implements kvserver.Group.
+func (sh *shard) AbsentSince(key []byte, version uint64) uint64 {
+	return sh.changes.AbsentSince(key, version)
+}
+
+// AppliedVersion implements kvserver.Group.
+func (sh *shard) AppliedVersion() replica.ArcVersion {
+	_, _, last := sh.changes.Size()
+	return replica.ArcVersion{Arc: sh.record.Arc, Version: last}
+}
 
 // Record implements kvserver.Group.
 func (sh *shard) Record() shardmap.Record { return sh.record }

@@ -75,6 +75,7 @@ func newShard(s *Server, record shardmap.Record) (*shard, error) {
 			return cmp.Or(cmp.Compare(a.deadline, b.deadline), cmp.Compare(a.key, b.key)) < 0
 		}),
 	}
+	sh.changes.Slots = record.Arc
 	sh.leases = lease.NewTable(lease.Options{Shard: record.Shard, Now: s.clock.Mono, ShardTime: s.clock.WallMicros, ProposePrefixes: func() {
 		sh.submit(job{ops: []state.Op{state.LeasePrefixesOp(nil)}, done: func([]state.Result, uint64, error) {}})
 	}})

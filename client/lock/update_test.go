@@ -88,12 +88,13 @@ func TestTX15_RenewalsDoNotDefeatATransactionThatReadsTheLock(t *testing.T) {
 			defer l.Unlock(ctx)
 			err := kv.Update(ctx, func(tx *client.Tx) error {
 				runs++
-				_, countErr := tx.Count(client.All())
+				_, countErr := tx.Count(client.Prefix(key))
 				_, getErr := tx.GetMany(key)
 				time.Sleep(2 * time.Second)
 				if c.lose && runs == 1 {
 					_, _ = kv.Delete(ctx, key) // the expected result shows any failure
 				}
+				_, _ = kv.Put(ctx, "last", nil) // so that its get has the earlier reads validated
 				_, lastErr := tx.GetMany(key+"/renewed-since", "last")
 				if c.write {
 					tx.Put("data", nil)

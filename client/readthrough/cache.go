@@ -35,7 +35,7 @@ func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
 	}
 	cfg.setDefaults()
 	readWithin := func(timeout time.Duration) []client.ReadOption {
-		opts := []client.ReadOption{client.LeaseIfPresent(), client.ReadTimeout(timeout)}
+		opts := []client.ReadOption{client.Piecewise(), client.LeaseIfPresent(), client.ReadTimeout(timeout)}
 		if cfg.MaxStale > 0 {
 			opts = append(opts, client.BoundedStale(cfg.MaxStale))
 		}

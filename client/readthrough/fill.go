@@ -130,7 +130,7 @@ func (c *Cache[V]) read(ctx context.Context, stored ...string) []result {
 		return nil
 	}
 	asOf, results := c.flights.now(), make([]result, len(stored))
-	items, _ := c.client.GetMany(ctx, stored, client.LeaseIfPresent(), client.ReadTimeout(c.cfg.ClusterTimeout)) // each has its error
+	items, _ := c.client.GetMany(ctx, stored, client.Piecewise(), client.LeaseIfPresent(), client.ReadTimeout(c.cfg.ClusterTimeout)) // each has its error
 	for i := range items {
 		e, err := entryOf(&items[i].Item, items[i].Err)
 		results[i] = result{entry: e, err: err, asOf: asOf}

@@ -19,6 +19,20 @@ func (g *Group) CachedVersion(key []byte) (version uint64, known bool) {
 	return g.reads.CachedVersion(key)
 }
 
+// AbsentSince returns a version from which a key has been absent. See [changes.Buffer.AbsentSince].
+func (g *Group) AbsentSince(key []byte, version uint64) uint64 {
+	return g.changes.Load().AbsentSince(key, version)
+}
+
+// AppliedVersion returns the last version that was applied here, or zero if the replica serves nobody.
+func (g *Group) AppliedVersion() replica.ArcVersion {
+	if g.role.ServesNobody() != nil {
+		return replica.ArcVersion{}
+	}
+	applied := g.applied.Current()
+	return replica.ArcVersion{Arc: applied.Record.Arc, Version: applied.Version}
+}
+
 // Propose hands writes to the shard. See [writes.Writer.Propose].
 func (g *Group) Propose(w *replica.Write) { g.writes.Propose(w) }
 

@@ -16,9 +16,9 @@ var caches = []Mutant{
 		Name: "atomic-read-trusts-absence",
 		Bug:  "A key that is absent in both rounds of an atomic read counts as unchanged, although it was created and deleted in between.",
 		Edits: []Edit{{
-			File: "client/get_atomic.go",
-			Old:  " && (before.Version != 0 || before.Served.ShardVersion == after.Served.ShardVersion)",
-			New:  "",
+			File: "client/versions.go",
+			Old:  "since = cmp.Or(a.GetAbsentSince(), a.GetShardVersion())",
+			New:  "since = cmp.Or(since)",
 		}},
 		Suite: []string{"client"},
 	},

@@ -89,13 +89,13 @@ var ranges = []Mutant{
 	{
 		Name:  "written-key-joins-the-moment",
 		Bug:   "A transaction sees a key that was written after its moment (RG9).",
-		Edits: []Edit{{File: "client/versions.go", Old: "item.Version <= version && ", New: "version != 0 && "}},
+		Edits: []Edit{{File: "client/versions.go", Old: "return since <= version && ", New: "return since+version > 0 && "}},
 		Suite: []string{"reconciled-reads"},
 	},
 	{
 		Name:  "moment-moves-past-changed-keys",
 		Bug:   "The moment of a transaction moves although a key that it has read has changed (RG9).",
-		Edits: []Edit{{File: "client/update_reconcile.go", Old: "slices.Concat(tx.readItems(), unsettled)", New: "slices.Concat(unsettled)"}},
+		Edits: []Edit{{File: "client/update_reconcile.go", Old: "tx.readItems(), tx.scannedRanges()", New: "nil, tx.scannedRanges()"}},
 		Suite: []string{"reconciled-reads"},
 	},
 }

@@ -1518,6 +1518,9 @@ type ServerHello struct {
 	MaxKeyBytes   uint32 `protobuf:"varint,5,opt,name=max_key_bytes,json=maxKeyBytes,proto3" json:"max_key_bytes,omitempty"`
 	MaxValueBytes uint32 `protobuf:"varint,6,opt,name=max_value_bytes,json=maxValueBytes,proto3" json:"max_value_bytes,omitempty"`
 	MaxFrameBytes uint32 `protobuf:"varint,7,opt,name=max_frame_bytes,json=maxFrameBytes,proto3" json:"max_frame_bytes,omitempty"`
+	// A version that each replica of this node has applied. A key that a later get finds to be no newer has
+	// had its value since this hello.
+	Versions      []*ArcVersion `protobuf:"bytes,16,rep,name=versions,proto3" json:"versions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1599,6 +1602,13 @@ func (x *ServerHello) GetMaxFrameBytes() uint32 {
 		return x.MaxFrameBytes
 	}
 	return 0
+}
+
+func (x *ServerHello) GetVersions() []*ArcVersion {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
 }
 
 // Collection describes a key that holds elements instead of a string.
@@ -1728,7 +1738,10 @@ type Operation struct {
 	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
 	// For restores only: the fence of the step that makes this write; see admin.v1.RestoreStep. It
 	// requires cluster version 9.
-	RestoreFence  uint64 `protobuf:"varint,53,opt,name=restore_fence,json=restoreFence,proto3" json:"restore_fence,omitempty"`
+	RestoreFence uint64 `protobuf:"varint,53,opt,name=restore_fence,json=restoreFence,proto3" json:"restore_fence,omitempty"`
+	// Linearizable gets of one frame and shard with the same number, which is not 0, are read at one version
+	// as far as the node's limits allow. Their answers have settled and absent_since.
+	Together      uint64 `protobuf:"varint,54,opt,name=together,proto3" json:"together,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2004,6 +2017,13 @@ func (x *Operation) GetRenewsReservation() uint64 {
 func (x *Operation) GetRestoreFence() uint64 {
 	if x != nil {
 		return x.RestoreFence
+	}
+	return 0
+}
+
+func (x *Operation) GetTogether() uint64 {
+	if x != nil {
+		return x.Together
 	}
 	return 0
 }
@@ -2753,8 +2773,14 @@ type Answer struct {
 	// Of a write: about how many stored bytes it has written again, as a new TTL does with its value.
 	// They count toward the user's bandwidth. It is 0 for small amounts and in a repeated answer.
 	RewrittenBytes uint64 `protobuf:"varint,41,opt,name=rewritten_bytes,json=rewrittenBytes,proto3" json:"rewritten_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Of a get with together: no transaction that may write the key had locked it at shard_version. Such
+	// answers of one shard show one moment if no key is newer than the lowest shard_version among them.
+	Settled bool `protobuf:"varint,43,opt,name=settled,proto3" json:"settled,omitempty"`
+	// Of a get with together that has found nothing: the key has been absent from this shard version on. It is
+	// 0 if that is not known.
+	AbsentSince   uint64 `protobuf:"varint,44,opt,name=absent_since,json=absentSince,proto3" json:"absent_since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
@@ -2993,6 +3019,20 @@ func (x *Answer) GetCollection() *Collection {
 func (x *Answer) GetRewrittenBytes() uint64 {
 	if x != nil {
 		return x.RewrittenBytes
+	}
+	return 0
+}
+
+func (x *Answer) GetSettled() bool {
+	if x != nil {
+		return x.Settled
+	}
+	return false
+}
+
+func (x *Answer) GetAbsentSince() uint64 {
+	if x != nil {
+		return x.AbsentSince
 	}
 	return 0
 }
@@ -6059,7 +6099,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"SizeLimits\x12\"\n" +
 	"\rmax_key_bytes\x18\x01 \x01(\rR\vmaxKeyBytes\x12&\n" +
 	"\x0fmax_value_bytes\x18\x02 \x01(\rR\rmaxValueBytes\x12&\n" +
-	"\x0fmax_frame_bytes\x18\x03 \x01(\rR\rmaxFrameBytes\"\xee\x01\n" +
+	"\x0fmax_frame_bytes\x18\x03 \x01(\rR\rmaxFrameBytes\"\x9d\x02\n" +
 	"\vServerHello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
@@ -6068,11 +6108,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06now_us\x18\x04 \x01(\x04R\x05nowUs\x12\"\n" +
 	"\rmax_key_bytes\x18\x05 \x01(\rR\vmaxKeyBytes\x12&\n" +
 	"\x0fmax_value_bytes\x18\x06 \x01(\rR\rmaxValueBytes\x12&\n" +
-	"\x0fmax_frame_bytes\x18\a \x01(\rR\rmaxFrameBytesJ\x04\b\b\x10\x10\"S\n" +
+	"\x0fmax_frame_bytes\x18\a \x01(\rR\rmaxFrameBytes\x12-\n" +
+	"\bversions\x18\x10 \x03(\v2\x11.kv.v1.ArcVersionR\bversionsJ\x04\b\b\x10\x10\"S\n" +
 	"\n" +
 	"Collection\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.kv.v1.CollectionTypeR\x04type\x12\x1a\n" +
-	"\belements\x18\x02 \x01(\x04R\belements\"\xd3\b\n" +
+	"\belements\x18\x02 \x01(\x04R\belements\"\xef\b\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
@@ -6118,7 +6159,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aprepaid\x18+ \x01(\bR\aprepaid\x120\n" +
 	"\x14idempotency_key_hash\x18* \x01(\x06R\x12idempotencyKeyHash\x12-\n" +
 	"\x12renews_reservation\x182 \x01(\x06R\x11renewsReservation\x12#\n" +
-	"\rrestore_fence\x185 \x01(\x04R\frestoreFenceJ\x04\b\x1d\x10)\"\xf8\x02\n" +
+	"\rrestore_fence\x185 \x01(\x04R\frestoreFence\x12\x1a\n" +
+	"\btogether\x186 \x01(\x04R\btogetherJ\x04\b\x1d\x10)\"\xf8\x02\n" +
 	"\x03Txn\x12*\n" +
 	"\bcompares\x18\x01 \x03(\v2\x0e.kv.v1.CompareR\bcompares\x12\x1f\n" +
 	"\x04then\x18\x02 \x03(\v2\v.kv.v1.LeafR\x04then\x12)\n" +
@@ -6187,7 +6229,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"notPrimary\x12)\n" +
 	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
 	"\voutdated_at\x18[ \x01(\x04R\n" +
-	"outdatedAt\"\xa9\b\n" +
+	"outdatedAt\"\xe6\b\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -6223,7 +6265,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x1c \x01(\v2\x11.kv.v1.CollectionR\n" +
 	"collection\x12'\n" +
-	"\x0frewritten_bytes\x18) \x01(\x04R\x0erewrittenBytesJ\x04\b\x1d\x10)\"\xde\x01\n" +
+	"\x0frewritten_bytes\x18) \x01(\x04R\x0erewrittenBytes\x12\x18\n" +
+	"\asettled\x18+ \x01(\bR\asettled\x12!\n" +
+	"\fabsent_since\x18, \x01(\x04R\vabsentSinceJ\x04\b\x1d\x10)\"\xde\x01\n" +
 	"\x06Timing\x12\x19\n" +
 	"\btotal_us\x18\x01 \x01(\x04R\atotalUs\x12\x19\n" +
 	"\bqueue_us\x18\x02 \x01(\x04R\aqueueUs\x12\x19\n" +
@@ -6738,113 +6782,114 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	14,  // 7: kv.v1.ServerFrame.leases:type_name -> kv.v1.LeaseNotice
 	18,  // 8: kv.v1.ServerFrame.size_limits:type_name -> kv.v1.SizeLimits
 	17,  // 9: kv.v1.ServerFrame.health:type_name -> kv.v1.NodeHealth
-	2,   // 10: kv.v1.Collection.type:type_name -> kv.v1.CollectionType
-	1,   // 11: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
-	5,   // 12: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
-	3,   // 13: kv.v1.Operation.condition:type_name -> kv.v1.Condition
-	4,   // 14: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
-	22,  // 15: kv.v1.Operation.txn:type_name -> kv.v1.Txn
-	25,  // 16: kv.v1.Txn.compares:type_name -> kv.v1.Compare
-	27,  // 17: kv.v1.Txn.then:type_name -> kv.v1.Leaf
-	27,  // 18: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
-	23,  // 19: kv.v1.Txn.shared_versions:type_name -> kv.v1.SlotVersions
-	55,  // 20: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
-	6,   // 21: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
-	26,  // 22: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
-	55,  // 23: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
-	24,  // 24: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
-	1,   // 25: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	4,   // 26: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	7,   // 27: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	7,   // 28: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
-	28,  // 29: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,   // 30: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	57,  // 31: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	58,  // 32: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	31,  // 33: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	32,  // 34: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,   // 35: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	30,  // 36: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	24,  // 37: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	20,  // 38: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	31,  // 39: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	20,  // 40: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,   // 41: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,   // 42: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	20,  // 43: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	54,  // 44: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 45: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,   // 46: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,   // 47: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	31,  // 48: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	54,  // 49: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 50: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,   // 51: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	31,  // 52: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	54,  // 53: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 54: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,   // 55: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	54,  // 56: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 57: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	22,  // 58: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	54,  // 59: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	32,  // 60: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,   // 61: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	24,  // 62: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	55,  // 63: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,   // 64: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,   // 65: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	46,  // 66: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
-	20,  // 67: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	28,  // 68: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	57,  // 69: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	58,  // 70: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	48,  // 71: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,   // 72: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	47,  // 73: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
-	55,  // 74: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10,  // 75: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,   // 76: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	31,  // 77: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	51,  // 78: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	28,  // 79: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	57,  // 80: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	58,  // 81: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	52,  // 82: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11,  // 83: kv.v1.Replica.role:type_name -> kv.v1.Role
-	55,  // 84: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	56,  // 85: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	57,  // 86: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	59,  // 87: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	63,  // 88: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	64,  // 89: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	62,  // 90: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	61,  // 91: kv.v1.ShardMap.site:type_name -> kv.v1.Site
-	55,  // 92: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	55,  // 93: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12,  // 94: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	33,  // 95: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	35,  // 96: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	37,  // 97: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	39,  // 98: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	41,  // 99: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	43,  // 100: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	45,  // 101: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	50,  // 102: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16,  // 103: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	34,  // 104: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	36,  // 105: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	38,  // 106: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	40,  // 107: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	42,  // 108: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	44,  // 109: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	49,  // 110: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	53,  // 111: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	103, // [103:112] is the sub-list for method output_type
-	94,  // [94:103] is the sub-list for method input_type
-	94,  // [94:94] is the sub-list for extension type_name
-	94,  // [94:94] is the sub-list for extension extendee
-	0,   // [0:94] is the sub-list for field type_name
+	24,  // 10: kv.v1.ServerHello.versions:type_name -> kv.v1.ArcVersion
+	2,   // 11: kv.v1.Collection.type:type_name -> kv.v1.CollectionType
+	1,   // 12: kv.v1.Operation.kind:type_name -> kv.v1.OperationKind
+	5,   // 13: kv.v1.Operation.level:type_name -> kv.v1.ReadLevel
+	3,   // 14: kv.v1.Operation.condition:type_name -> kv.v1.Condition
+	4,   // 15: kv.v1.Operation.expiry:type_name -> kv.v1.Expiry
+	22,  // 16: kv.v1.Operation.txn:type_name -> kv.v1.Txn
+	25,  // 17: kv.v1.Txn.compares:type_name -> kv.v1.Compare
+	27,  // 18: kv.v1.Txn.then:type_name -> kv.v1.Leaf
+	27,  // 19: kv.v1.Txn.otherwise:type_name -> kv.v1.Leaf
+	23,  // 20: kv.v1.Txn.shared_versions:type_name -> kv.v1.SlotVersions
+	55,  // 21: kv.v1.ArcVersion.arc:type_name -> kv.v1.Arc
+	6,   // 22: kv.v1.Compare.kind:type_name -> kv.v1.CompareKind
+	26,  // 23: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
+	55,  // 24: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
+	24,  // 25: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
+	1,   // 26: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	4,   // 27: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	7,   // 28: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	7,   // 29: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
+	28,  // 30: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,   // 31: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	57,  // 32: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	58,  // 33: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	31,  // 34: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	32,  // 35: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,   // 36: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	30,  // 37: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	24,  // 38: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	20,  // 39: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	31,  // 40: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	20,  // 41: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,   // 42: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,   // 43: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	20,  // 44: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	54,  // 45: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 46: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,   // 47: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,   // 48: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 49: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	54,  // 50: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 51: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,   // 52: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 53: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	54,  // 54: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 55: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,   // 56: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	54,  // 57: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 58: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	22,  // 59: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	54,  // 60: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	32,  // 61: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,   // 62: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	24,  // 63: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	55,  // 64: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,   // 65: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,   // 66: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	46,  // 67: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
+	20,  // 68: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	28,  // 69: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	57,  // 70: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	58,  // 71: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	48,  // 72: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,   // 73: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	47,  // 74: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
+	55,  // 75: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10,  // 76: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,   // 77: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	31,  // 78: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	51,  // 79: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	28,  // 80: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	57,  // 81: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	58,  // 82: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	52,  // 83: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11,  // 84: kv.v1.Replica.role:type_name -> kv.v1.Role
+	55,  // 85: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	56,  // 86: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	57,  // 87: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	59,  // 88: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	63,  // 89: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	64,  // 90: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	62,  // 91: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	61,  // 92: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	55,  // 93: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	55,  // 94: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12,  // 95: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	33,  // 96: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	35,  // 97: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	37,  // 98: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	39,  // 99: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	41,  // 100: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	43,  // 101: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	45,  // 102: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	50,  // 103: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16,  // 104: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	34,  // 105: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	36,  // 106: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	38,  // 107: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	40,  // 108: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	42,  // 109: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	44,  // 110: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	49,  // 111: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	53,  // 112: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	104, // [104:113] is the sub-list for method output_type
+	95,  // [95:104] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }

@@ -73,6 +73,16 @@ func (c *Cache) Leased(key string) *State {
 	return state
 }
 
+// IsLeasedAt reports whether a lease still covers the state that a key had at a shard version. It counts no hit.
+func (c *Cache) IsLeasedAt(key string, shardVersion uint64) bool {
+	e := c.lookup(key)
+	if e == nil {
+		return false
+	}
+	state := e.state.Load()
+	return state.ShardVersion == shardVersion && c.isLeased(state)
+}
+
 // Revoke ends the lease on a key, also for the reads that are under way (CL7). The value stays, so the
 // next read can ask whether it has changed. It returns how many hits the lease has served.
 func (c *Cache) Revoke(key string) (hits int) {

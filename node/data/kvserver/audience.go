@@ -101,8 +101,8 @@ func (a *audience) publishLeader(h shardmap.LeaderHint) {
 }
 
 // subscribe adds the stream to the audience, and queues what goes out with the hello: the map if the
-// client needs it, and the leaders of this node's own shards.
-func (st *stream) subscribe(hello *kvv1.ClientHello) {
+// client needs it, and the leaders of this node's own shards. It returns the versions of those.
+func (st *stream) subscribe(hello *kvv1.ClientHello) (versions []*kvv1.ArcVersion) {
 	s := st.server
 	if hello.RoutesOnDemand {
 		st.follows = make(map[shardmap.ShardID]bool)
@@ -110,7 +110,12 @@ func (st *stream) subscribe(hello *kvv1.ClientHello) {
 	s.PushMap(s.opts.Shards.Map()) // the node may use a map before it pushes it
 	for _, shard := range s.audience.join(st, hello).local {
 		st.outbox.pushLeader(s.Leader(shard))
+		if group, ok := s.opts.Shards.Group(shard); ok {
+			v := group.AppliedVersion()
+			versions = append(versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(v.Arc.From), To: uint32(v.Arc.To)}, Version: v.Version})
+		}
 	}
+	return versions
 }
 
 func (a *audience) join(st *stream, hello *kvv1.ClientHello) publishedMap {

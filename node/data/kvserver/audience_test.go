@@ -157,7 +157,7 @@ func TestAHelloVisitsOnlyLocalShards(t *testing.T) {
 				e.server.PushLeader(shardmap.LeaderHint{Shard: shard, Term: 1, Node: nodeID(2)})
 			}
 			e.server.PushMap(testMap(t, 2, records...))
-			if hints := e.open().first.Leaders; len(hints) != 1 || lookups.Load() != 1 {
+			if hints := e.open().first.Leaders; len(hints) != 1 || lookups.Load() != 2 { // for the leader and the version
 				t.Errorf("with %d remote shards, a hello took %d lookups and has %d hints", remote, lookups.Load(), len(hints))
 			}
 		})

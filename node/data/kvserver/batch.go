@@ -57,6 +57,7 @@ type writeBatch struct {
 // readBatch is one replica.Read and its answers.
 type readBatch struct {
 	batch
+	group   Group
 	read    replica.Read
 	options []readOptions // by operation; nil when no operation has any
 	claims  []leaseClaim
@@ -66,6 +67,7 @@ type readBatch struct {
 type readOptions struct {
 	keysOnly bool
 	anyType  bool
+	together bool
 	known    uint64 // the version that the caller has; 0 for none
 }
 
@@ -149,7 +151,7 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 	if class.spec.Spread && in.onStream() {
 		s.load.spreadGets.Add(uint64(n))
 	}
-	b := &readBatch{batch: s.newBatch(t, class.ops, in)}
+	b := &readBatch{batch: s.newBatch(t, class.ops, in), group: t.group}
 	b.read = replica.Read{ReadSpec: class.spec, Keys: make([][]byte, n), MaxBytes: s.limits.MaxInFlightBytes, Deadline: t.deadline, Done: b.done}
 	b.read.Timeline.Start, b.read.WantTime, b.read.OnlyCheap = in.arrived, in.caller.port, in.onlyCheap
 	b.read.WantLocks = in.caller.port
@@ -158,11 +160,12 @@ func (s *Server) read(t *shardBatch, class *readClass, in requestBatch) {
 		b.read.Keys[i] = op.Key
 		b.prepare(i, op)
 		b.charge += requestBytes(op, in.estimate)
-		if b.options == nil && (op.KeysOnly || op.AnyType || op.IfNotVersion != 0) {
+		if b.options == nil && (op.KeysOnly || op.AnyType || op.IfNotVersion != 0 || op.Together != 0) {
 			b.options = make([]readOptions, n)
 		}
 		if b.options != nil {
-			b.options[i] = readOptions{keysOnly: op.KeysOnly, anyType: op.AnyType, known: op.IfNotVersion}
+			b.options[i] = readOptions{keysOnly: op.KeysOnly, anyType: op.AnyType, together: op.Together != 0, known: op.IfNotVersion}
+			b.read.WantLocks = b.read.WantLocks || op.Together != 0
 		}
 		if len(op.Value) > 0 {
 			if b.read.Commands == nil {
@@ -288,6 +291,10 @@ func (b *readBatch) done(values []replica.Value, shardVersion uint64, err error)
 				a.Found, a.Version, a.ExpiresUs, a.ServedBy = v.Found, v.Version, v.Expires, servedBy(b.read.Served)
 				a.NotModified, a.Ephemeral, a.AgeUs, a.ShardTimeUs = known, v.Ephemeral, age, b.read.ShardTime
 				a.LockedMeanwhile = b.read.LockedMeanwhile
+				a.Settled = w.together && b.read.Level == replica.Linearizable && !b.read.LockedMeanwhile
+				if w.together && !v.Found {
+					a.AbsentSince = b.group.AbsentSince(keys[i], shardVersion)
+				}
 				if !bare {
 					a.Value = v.Data
 				}

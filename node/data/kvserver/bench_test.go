@@ -190,10 +190,14 @@ func (g *instant) Propose(w *replica.Write)            { w.Done(g.results[:len(w
 func (g *instant) Get(r *replica.Read)                 { r.Done(g.values[:len(r.Keys)], 7, nil) }
 func (g *instant) Locks() *locks.Table                 { return noLocks }
 func (g *instant) CachedVersion([]byte) (uint64, bool) { return 0, false }
-func (g *instant) Leases() *lease.Table                { return nil }
-func (g *instant) Admits(*state.Op) error              { return nil }
-func (g *instant) Record() shardmap.Record             { return g.record }
-func (g *instant) Leader() (shardmap.LeaderHint, bool) { return shardmap.LeaderHint{}, false }
+
+func (g *instant) AbsentSince([]byte, uint64) uint64 { return 0 }
+
+func (g *instant) AppliedVersion() (none replica.ArcVersion) { return none }
+func (g *instant) Leases() *lease.Table                      { return nil }
+func (g *instant) Admits(*state.Op) error                    { return nil }
+func (g *instant) Record() shardmap.Record                   { return g.record }
+func (g *instant) Leader() (shardmap.LeaderHint, bool)       { return shardmap.LeaderHint{}, false }
 
 type instantShards map[shardmap.ShardID]*instant
 

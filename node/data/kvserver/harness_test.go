@@ -137,6 +137,10 @@ func (g *fakeGroup) Locks() *locks.Table { return noLocks }
 
 func (g *fakeGroup) CachedVersion([]byte) (uint64, bool) { return 0, false }
 
+func (g *fakeGroup) AbsentSince([]byte, uint64) uint64 { return 0 }
+
+func (g *fakeGroup) AppliedVersion() (none replica.ArcVersion) { return none }
+
 func (g *fakeGroup) Leases() *lease.Table {
 	g.mu.Lock()
 	defer g.mu.Unlock()

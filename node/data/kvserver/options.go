@@ -55,6 +55,10 @@ type Group interface {
 	Locks() *locks.Table
 	// CachedVersion is the applied version of a key, if this replica leads and has it in memory.
 	CachedVersion(key []byte) (version uint64, known bool)
+	// AbsentSince takes a key that is absent at a version, and returns a version from which it has been, or 0.
+	AbsentSince(key []byte, version uint64) uint64
+	// AppliedVersion is a version that was applied here, with the shard's slots at that time. It may be zero.
+	AppliedVersion() replica.ArcVersion
 	// Record is the shard's record as last applied here.
 	Record() shardmap.Record
 	// Leader is the leader as this replica sees it, false while it knows none.

@@ -87,9 +87,19 @@ func (t *shardBatch) add(index int, op *kvv1.Operation, estimate int, deadline t
 func (t *shardBatch) classify(reads []int32, in requestBatch) {
 	t.classes = t.classes[:0]
 	locks := t.group.Locks()
+	isLocked := func(op *kvv1.Operation) bool { return !in.ordered && locks.Busy() && len(locks.Writers(op.Key)) > 0 }
+	var lockedSets map[uint64]bool // gets that must be read together wait together
+	for i := 0; i < len(reads) && locks.Busy(); i++ {
+		if op := in.ops[reads[i]]; op.Together != 0 && isLocked(op) {
+			if lockedSets == nil {
+				lockedSets = make(map[uint64]bool)
+			}
+			lockedSets[op.Together] = true
+		}
+	}
 	for _, index := range reads {
 		op := in.ops[index]
-		c := t.classOf(op, in, !in.ordered && locks.Busy() && len(locks.Writers(op.Key)) > 0)
+		c := t.classOf(op, in, lockedSets[op.Together] || op.Together == 0 && isLocked(op))
 		c.ops = append(c.ops, index)
 	}
 }

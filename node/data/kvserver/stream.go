@@ -148,7 +148,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 	if st.leases, err = st.newStreamLeases(hello); err != nil {
 		return err
 	}
-	st.subscribe(hello)
+	versions := st.subscribe(hello)
 	limits := s.Limits()
 	st.outbox.sendHello(&kvv1.ServerHello{
 		Format:        Format,
@@ -158,6 +158,7 @@ func (st *stream) acceptHello(hello *kvv1.ClientHello) error {
 		MaxKeyBytes:   uint32(limits.MaxKeyBytes),
 		MaxValueBytes: uint32(limits.MaxValueBytes),
 		MaxFrameBytes: uint32(limits.MaxFrameBytes),
+		Versions:      versions,
 	})
 	return nil
 }

@@ -52,6 +52,7 @@ type Buffer struct {
 		bulkBytes int64
 
 		preserved bool // see Preserve
+		removals  removals
 
 		// See Reader.Retain.
 		waiting  map[uint64]int // how many retaining readers take each entry next
@@ -93,6 +94,7 @@ func (e *Entry) last() uint64 { return e.Changes[len(e.Changes)-1].Version }
 func New(share *atomic.Int64, floor uint64) *Buffer {
 	b := &Buffer{share: share}
 	b.mu.floor, b.mu.last = floor, floor
+	b.mu.removals.knownAfter = floor
 	return b
 }
 
@@ -109,6 +111,7 @@ func (b *Buffer) Append(entries []Entry, last uint64) {
 		}
 		b.mu.entries = append(b.mu.entries, e)
 		b.mu.bytes += e.bytes
+		b.mu.removals.note(e.Changes)
 	}
 	b.mu.last = max(b.mu.last, last)
 	b.trimLocked()
@@ -178,6 +181,7 @@ func (b *Buffer) Reset(last uint64) {
 	b.mu.first += uint64(len(b.mu.entries)) + 1 // no number that anybody has is the next one
 	b.mu.entries, b.mu.bytes = nil, 0
 	b.borrowLocked(0)
+	b.mu.removals.knownAfter = last
 	b.mu.floor, b.mu.last = last, last
 	b.wakeLocked()
 }
@@ -209,6 +213,7 @@ func (b *Buffer) Divide(given func(key []byte) bool, why error) (kept, gave *Buf
 	kept, gave = New(b.share, b.mu.floor), New(b.share, b.mu.floor)
 	kept.Seams, gave.Seams = b.Seams, b.Seams
 	kept.mu.last, gave.mu.last = b.mu.last, b.mu.last
+	kept.mu.removals, gave.mu.removals = b.mu.removals, b.mu.removals
 	for _, e := range b.mu.entries {
 		var parts [2][]state.Change
 		for _, c := range e.Changes {

@@ -97,7 +97,7 @@ const (
 	moveForgetsAbsentKeys
 	moveForgetsRanges
 	severalKeysUnsettled
-	largeReadUnvalidated
+	settledDespiteLock
 	loopIgnoresMove
 	knownVersionsKeepRising
 	knownVersionCoversAllShards

@@ -69,6 +69,8 @@ func (m *model) readSteps(i, slot int) {
 		}
 	case now.phase == cleared && now.shard != owner:
 		m.must("is sent to another shard for", slot, func() { *next = keyRead{} })
+	case now.phase == cleared && m.calls[i].kind == reconciling && m.from.reconciler.phase == getting && m.currentRead(i).together:
+		m.must("reads together with", slot, func() { m.observeTogether(i) })
 	case now.phase == cleared && m.calls[i].kind == reconciling:
 		m.must("reads", slot, func() { m.observeReconciled(i, slot) })
 	case now.phase == cleared:

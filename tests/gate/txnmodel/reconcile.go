@@ -5,12 +5,12 @@ package txnmodel
 
 // txRead is one read of such a transaction.
 type txRead struct {
-	keys  slotSet
-	scans bool    // the keys are a range
-	large bool    // the keys are too many for an atomic read
-	later slotSet // the part of a range that the loop reaches only after a nested read
-	rest  bool    // the loop reaches that part
-	kept  bool    // the key is read from the run's snapshots, which the first read has opened
+	keys     slotSet
+	scans    bool    // the keys are a range
+	together bool    // the keys are in one shard, which reads them at one version and reports their locks
+	later    slotSet // the part of a range that the loop reaches only after a nested read
+	rest     bool    // the loop reaches that part
+	kept     bool    // the key is read from the run's snapshots, which the first read has opened
 }
 
 type reconcilePhase uint8
@@ -39,6 +39,7 @@ type reconciler struct {
 	scanned  slotSet
 	pending  slotSet // the keys of the current round of gets or of the current check
 	differs  bool    // a key of the round has changed
+	settled  bool    // no key of the current read was locked when all were read together
 	moved    bool    // the moment, since the last scan
 
 	seen, floor shardVersions
@@ -122,6 +123,7 @@ func (m *model) beginRead(i int) {
 	r, read := &m.next.reconciler, m.currentRead(i)
 	m.next.start(i)
 	r.nextFloor, r.pending = r.seen, read.keys
+	r.settled = false
 	switch {
 	case read.kept && r.stale&read.keys != 0 && m.mutant != windowUnchecked:
 		m.endReads(i)
@@ -183,11 +185,26 @@ func (m *model) observeReconciled(i, slot int) {
 	}
 }
 
+// observeTogether answers all gets of a round at once, when none of them waits any longer.
+func (m *model) observeTogether(i int) {
+	keys, settled := m.from.reconciler.pending, true
+	for slot := range keys.all {
+		if m.from.calls[i].reads.keys[slot].phase != cleared {
+			return
+		}
+		settled = settled && (!m.writeLocked(slot) || m.mutant == settledDespiteLock)
+	}
+	m.next.reconciler.settled = settled
+	for slot := range keys.all {
+		m.observeReconciled(i, slot)
+	}
+}
+
 // tryToJoin follows the first answers of a read.
 func (m *model) tryToJoin(i int) {
 	r, read := &m.next.reconciler, m.currentRead(i)
 	// A lone get is ordered before a lock that is taken while it waits, so its own shard version may follow its moment.
-	if read.scans || read.keys != only(read.keys.first()) || m.mutant == floorIncludesLoneGet {
+	if read.scans || r.settled || read.keys != only(read.keys.first()) || m.mutant == floorIncludesLoneGet {
 		r.nextFloor = r.seen
 	}
 	if m.calls[i].window != 0 { // the check of the snapshots has given the run its moment
@@ -232,7 +249,7 @@ func (m *model) beginCheck(i int, phase reconcilePhase, keys slotSet, since [slo
 func (m *model) beginMove(i int) {
 	r, read := &m.next.reconciler, m.currentRead(i)
 	m.next.calls[i].scan = rangeRead{}
-	if read.scans || read.large || read.keys == only(read.keys.first()) || m.mutant == severalKeysUnsettled {
+	if read.scans || r.settled || read.keys == only(read.keys.first()) || m.mutant == severalKeysUnsettled {
 		m.beginValidation(i)
 		return
 	}
@@ -241,12 +258,8 @@ func (m *model) beginMove(i int) {
 
 // validated returns the keys that must be unchanged for a move, divided by how that is found out.
 func (m *model) validated(i int) (reread, rechecked slotSet) {
-	r, read := &m.next.reconciler, m.currentRead(i)
-	keys := r.returned
-	if read.large && m.mutant != largeReadUnvalidated {
-		keys |= read.keys
-	}
-	for slot := range keys.all {
+	r := &m.next.reconciler
+	for slot := range r.returned.all {
 		switch absent := r.items[slot].value == 0; {
 		case m.mutant == moveSkipsValidation:
 		case r.scanned.has(slot) && m.mutant == moveForgetsRanges:

@@ -44,7 +44,12 @@ var reconcileScenarios = map[string]scenario{
 	"several keys": {stored: ones, starts: apart, calls: []call{
 		begin(getOf(xy), getOf(only(z))), putX, next(putY), next(putZ),
 	}},
-	"large read": {stored: values{y: 1}, starts: apart, calls: []call{begin(txRead{keys: xy, large: true}), addXY}},
+	"keys together": {stored: ones, starts: together, orderedOnly: !*full, calls: []call{
+		begin(txRead{keys: xy, together: true}), putXAfterY, putY,
+	}},
+	"settled get": {stored: ones, starts: together, orderedOnly: !*full, calls: []call{
+		begin(txRead{keys: only(x), together: true}, getOf(only(y))), putXAfterY, putY,
+	}},
 	"range last": {stored: ones, starts: oneShard, calls: []call{
 		begin(getOf(only(x)), getOf(only(y)), scanOf(only(z))), putX, next(removeZ),
 	}},
@@ -86,7 +91,8 @@ func TestRG9_MutantsOfReconciliationBreakAGuarantee(t *testing.T) {
 		{"a move forgets the absent keys", moveForgetsAbsentKeys, "creation", notSerializable},
 		{"a move forgets the ranges", moveForgetsRanges, "range first", notSerializable},
 		{"several keys are read only once", severalKeysUnsettled, "several keys", notSerializable},
-		{"a large read is not validated", largeReadUnvalidated, "large read", notSerializable},
+		{"keys count as settled despite a lock", settledDespiteLock, "keys together", notSerializable},
+		{"a get counts as settled despite a lock", settledDespiteLock, "settled get", notSerializable},
 		{"a loop continues on its views after a move", loopIgnoresMove, "nested read", notSerializable},
 		{"the client's versions count although it saw them during the call", knownVersionsKeepRising, "warm transfer", notSerializable},
 		{"the version of one shard counts for all", knownVersionCoversAllShards, "warm shards", notSerializable},

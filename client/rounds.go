@@ -9,101 +9,51 @@ import (
 	"github.com/ringfort/ringfort/internal/txnsize"
 )
 
-// GetAtomic reads several keys, in any slots, as they all were at one moment during the call.
-// It sees every transaction either completely or not at all. It returns one result per key,
-// in order, whose Err is nil or [ErrNotFound]. If the call fails, there are no results.
-//
-// GetAtomic reads the keys twice and takes no locks if they did not change in between. If they
-// keep changing, it reads them in a transaction. The limits of [Txn.Commit] always apply.
-//
-// The read is linearizable and bypasses the cache. It accepts [WithSession], [FromFollower]
-// and [Nearest].
-func (c *Client) GetAtomic(ctx context.Context, keys []string, opts ...ReadOption) (results []GetResult, err error) {
-	ctx, t := c.trace(ctx, verbGetAtomic, len(keys))
-	defer t.end(nil, &err)
-	var asked params
-	for _, opt := range opts {
-		opt.read(&asked)
-	}
-	if problem := asked.check(verbGetAtomic); problem != "" {
-		return nil, invalid(verbGetAtomic.String(), "", "%s", problem)
-	}
-	ctx, cancel := c.withTimeout(ctx)
-	defer cancel()
-	r := rounds{client: c, verb: verbGetAtomic, trace: &t, session: asked.session, replicas: asked.replicas}
-	distinct := slices.Compact(slices.Sorted(slices.Values(keys)))
-	items, err := r.snapshot(ctx, distinct)
-	if err != nil {
-		return nil, err
-	}
-	results = make([]GetResult, len(keys))
-	for i, key := range keys {
-		at, _ := slices.BinarySearch(distinct, key)
-		results[i] = r.result(items[at])
-	}
-	return results, nil
-}
-
-// rounds sends the requests of GetAtomic and Update, which take several round trips within one
+// rounds sends the requests of GetMany and Update, which take several round trips within one
 // traced call. In its items, version 0 means that the key does not exist.
 type rounds struct {
-	client      *Client
-	verb        verb
-	trace       *trace
-	session     *Session
-	replicas    replicas
-	explanation *Explanation // of the commits; it may be nil
+	client            *Client
+	verb              verb
+	trace             *trace
+	session           *Session
+	replicas          replicas
+	anyType, keysOnly bool
+	explanation       *Explanation // of the commits; it may be nil
 	// seen has the highest shard versions of its reads. Its slices never change.
 	seen []versionRange
 }
 
-// rereads is how often a snapshot is checked without locks.
+// rereads is how often keys are read again before their writers have to wait.
 const rereads = 2
 
 // snapshot returns distinct keys as they were at one moment.
 func (r *rounds) snapshot(ctx context.Context, keys []string) ([]Item, error) {
-	if err := r.checkLimits(len(keys), 0); err != nil {
-		return nil, err
-	}
-	items, err := r.read(ctx, unread(keys))
-	if err == nil {
-		err = r.checkLimits(len(items), valueBytes(items))
-	}
-	if err != nil || len(items) <= 1 {
+	items, calls, err := r.get(ctx, unread(keys))
+	if err != nil || showOneMoment(calls) {
 		return items, err
 	}
-	return r.settle(ctx, keys, items)
+	return r.settle(ctx, items)
 }
 
-// settle takes the keys as they were read one by one, and returns them as they were at one moment.
-func (r *rounds) settle(ctx context.Context, keys []string, items []Item) ([]Item, error) {
-	for i := 0; i < rereads && r.mayLock(items); i++ {
-		again, err := r.read(ctx, items)
-		if err != nil {
-			return nil, err
-		}
-		if slices.EqualFunc(items, again, unchanged) {
-			return items, r.checkLimits(len(items), valueBytes(items))
+// settle takes distinct keys as they were read one by one, and returns them as they were at one moment, in any order.
+func (r *rounds) settle(ctx context.Context, items []Item) ([]Item, error) {
+	for range rereads {
+		again, calls, err := r.get(ctx, items)
+		if err != nil || showOneMoment(calls) {
+			return again, err
 		}
 		items = again
 	}
-	return r.readLocked(ctx, keys)
+	if valueBytes(items) <= maxTxnRead && r.mayLock(items) {
+		locked, err := r.readLocked(ctx, items)
+		if !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrNoSpace) {
+			return locked, err
+		}
+	}
+	return r.readSnapshot(ctx, items)
 }
 
-// unchanged reports whether a key had the same state all the time between two linearizable
-// reads. If that holds for all keys of two successive rounds, the states existed together between
-// the rounds.
-//
-// A key that is absent twice may have been created and deleted in between, which only the shard
-// version rules out. That may be compared whichever replica or shard reported it, because the
-// versions of a slot keep rising through splits and merges.
-func unchanged(before, after Item) bool {
-	return before.Version == after.Version && (before.Version != 0 || before.Served.ShardVersion == after.Served.ShardVersion)
-}
-
-// mayLock reports whether the cluster is known to accept a transaction on these keys. If not, the
-// caller goes straight to the transaction and gets the cluster's answer. Otherwise a call would
-// succeed on idle keys and be refused only under load.
+// mayLock reports whether the cluster is known to accept a transaction on these keys.
 func (r *rounds) mayLock(items []Item) bool {
 	t := &r.client.topology
 	if len(items) > txnsize.SmallParts && !r.fitsTxn(items) {
@@ -133,7 +83,8 @@ func (r *rounds) fitsTxn(items []Item) bool {
 // isUnlimited reports whether the reads need not fit into a transaction, because snapshots can take its place.
 func (r *rounds) isUnlimited() bool { return r.verb == verbView }
 
-// checkLimits applies the limits of a transaction to reads without one, for the same reason.
+// checkLimits applies the limits of a transaction to reads without one. Otherwise a call would succeed on
+// idle keys, and be refused only under load.
 func (r *rounds) checkLimits(keys, size int) error {
 	switch {
 	case r.isUnlimited():
@@ -148,18 +99,25 @@ func (r *rounds) checkLimits(keys, size int) error {
 // read reads each key by itself, linearizably and without the cache. A value is transferred only
 // if it differs from the known one.
 func (r *rounds) read(ctx context.Context, known []Item) ([]Item, error) {
+	items, _, err := r.get(ctx, known)
+	return items, err
+}
+
+// get is read, and also returns the calls, whose answers tell whether they show one moment.
+func (r *rounds) get(ctx context.Context, known []Item) ([]Item, []call, error) {
 	if len(known) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
-	asked := params{session: r.session, replicas: r.replicas}
+	asked := params{session: r.session, replicas: r.replicas, keysOnly: r.keysOnly, used: r.typeOption()}
 	calls := make([]call, len(known))
 	for i := range calls {
 		calls[i].params = &asked
 		calls[i].fill(r.client, verbGet, known[i].Key, nil)
-		calls[i].knownVersion = known[i].Version
+		calls[i].knownVersion, calls[i].floor = known[i].Version, known[i].Served.ShardVersion
 	}
+	r.client.askTogether(calls)
 	if err := r.run(ctx, calls); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	items := make([]Item, len(known))
 	for i := range calls {
@@ -169,14 +127,21 @@ func (r *rounds) read(ctx context.Context, known []Item) ([]Item, error) {
 		}
 		r.saw(calls[i].arc(calls[i].answer), items[i].Served.ShardVersion)
 	}
-	return items, nil
+	return items, calls, nil
+}
+
+func (r *rounds) typeOption() optionSet {
+	if r.anyType {
+		return optAnyType
+	}
+	return 0
 }
 
 // readLocked reads the keys in a transaction.
-func (r *rounds) readLocked(ctx context.Context, keys []string) ([]Item, error) {
+func (r *rounds) readLocked(ctx context.Context, known []Item) ([]Item, error) {
 	t := r.client.Txn()
-	for _, key := range keys {
-		t.Then(OpGet(key))
+	for i := range known {
+		t.Then(Op{verb: verbGet, key: known[i].Key, params: params{used: r.typeOption()}})
 	}
 	one, err := r.commit(ctx, t, identityNone)
 	if err != nil {
@@ -186,7 +151,7 @@ func (r *rounds) readLocked(ctx context.Context, keys []string) ([]Item, error) 
 	if res.ResultsLost {
 		return nil, &Error{Op: r.verb.String(), Kind: ErrInternal, Err: errMissingResult}
 	}
-	items := make([]Item, len(keys))
+	items := make([]Item, len(known))
 	for i, got := range res.Results {
 		items[i] = Item{Key: got.Key, Served: one.served()}
 		if one.multiSlot {
@@ -195,9 +160,48 @@ func (r *rounds) readLocked(ctx context.Context, keys []string) ([]Item, error) 
 		if got.Found {
 			items[i].Value, items[i].Version, items[i].Expires = got.Value, got.Version, got.Expires
 			items[i].Ephemeral = got.Ephemeral
+			items[i].describe(one.answer.GetLeaves()[i].GetCollection())
 		}
 	}
 	return items, nil
+}
+
+// readSnapshot reads keys that exceed a transaction. One range around them is cheaper to check and to hold than
+// each of them, if the user may read it.
+func (r *rounds) readSnapshot(ctx context.Context, known []Item) ([]Item, error) {
+	var all []Keys
+	var strings []string
+	for i := range known {
+		all = append(all, Key(known[i].Key))
+		if known[i].Collection == nil {
+			strings = append(strings, known[i].Key)
+		}
+	}
+	selections := all
+	if len(all) > txnsize.SmallParts {
+		selections = []Keys{spanOf(all, false)}
+	}
+	snap, err := r.client.Snapshot(ctx, selections...)
+	if errors.Is(err, ErrDenied) {
+		snap, err = r.client.Snapshot(ctx, all...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer snap.Close()
+	items, err := keptReader{client: r.client, verb: r.verb, at: snap.at}.read(ctx, strings)
+	for i := 0; i < len(known) && err == nil; i++ {
+		if known[i].Collection != nil { // only a scan describes a collection
+			item := Item{Key: known[i].Key}
+			for item, err = range snap.Scan(ctx, all[i], AnyType()) {
+			}
+			items = append(items, item)
+		}
+	}
+	if err == nil && r.session != nil {
+		err = r.session.Merge(snap.at)
+	}
+	return items, err
 }
 
 // commit runs a transaction without an Else branch on keys in any slots. If it only reads, it has no
