@@ -19,7 +19,7 @@ const (
 	maxHoldWait = time.Second
 )
 
-// holdRequest asks for a hold on what a run has read, which must not be empty. writes are those of
+// holdRequest asks for a hold on what a run has read. writes are those of
 // the same run, and lastChanged is the key of its conflict. Only the hold of an Update has an ID.
 func (c *Client) holdRequest(v verb, reads []Keys, writes []Op, lastChanged string) *kvv1.HoldRequest {
 	req := new(kvv1.HoldRequest)
@@ -68,6 +68,9 @@ func (c *Client) requestHold(ctx context.Context, v verb, req *kvv1.HoldRequest)
 	h := &rangeHold{id: req.Id, answered: make(chan struct{}), cancel: cancel}
 	c.spawn(func() {
 		defer close(h.answered)
+		if len(req.Ranges) == 0 { // the run has failed in its first read
+			return
+		}
 		retry := newStreamRetry(c, v, routingSlot(req.Ranges[0]), replicaLeader)
 		for {
 			service, _, err := retry.connect(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/data/executor/removals"
 	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/data/leadersearch"
+	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -25,6 +26,7 @@ type Local interface {
 	Leaders() *leadersearch.Tracker
 	Limits() kvserver.Limits
 	Memory() *clientmem.Pool
+	RangeChecks() *rangecheck.Checker
 	NoteRefusedScan(error) error
 	NoteRefusedWatch(error) error
 }

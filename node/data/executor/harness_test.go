@@ -24,6 +24,7 @@ import (
 	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/data/leadersearch"
+	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -121,6 +122,7 @@ func (w *world) Leaders() *leadersearch.Tracker     { return w.leaders }
 func (w *world) Limits() kvserver.Limits            { return kvserver.Limits{MaxValueBytes: 1 << 20} }
 
 func (w *world) Memory() *clientmem.Pool          { return w.memory }
+func (w *world) RangeChecks() *rangecheck.Checker { return nil }
 func (w *world) NoteRefusedScan(err error) error  { w.refusedScan = err; return err }
 func (w *world) NoteRefusedWatch(err error) error { return err }
 

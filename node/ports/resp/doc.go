@@ -22,6 +22,8 @@
 //     and a script writes nothing.
 //   - RP7 A transaction or script that only reads writes no log entry, unless its keys keep changing in
 //     several slots, or in more reads than a batch holds.
+//   - RP8 KEYS and DBSIZE show one moment. In a transaction or script they and SCAN show the moment of
+//     its other commands.
 //
 // # Goroutines and locks
 //

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/node/ports/resp/command"
 	"github.com/ringfort/ringfort/node/ports/resp/glob"
 	"github.com/ringfort/ringfort/node/ports/resp/keycount"
@@ -41,11 +43,81 @@ func (c *conn) owned() []shardmap.Arc {
 	return nil
 }
 
-// collect returns the keys in some slots that match a pattern.
-func (c *conn) collect(ctx context.Context, match glob.Pattern, slots []shardmap.Arc, opts ...client.ScanOption) (found []protocol.Value, _ error) {
-	for key, err := range c.opts.Executor.ScanKeys(ctx, client.Prefix(match.Prefix()), slots, opts...) {
-		if err == nil && match.Matches(key) {
-			found, err = append(found, protocol.Bulk(key)), c.replyMemory.Reserve(keyOverhead+len(key))
+// rangeReader is the executor, or one of its snapshots.
+type rangeReader interface {
+	Scan(context.Context, client.Keys, ...client.ScanOption) iter.Seq2[client.Item, error]
+	Count(context.Context, client.Keys, ...client.ScanOption) (uint64, error)
+}
+
+// atOneMoment calls read for the keys in each arc, with a reader and an option that show them all at one moment.
+func (c *conn) atOneMoment(ctx context.Context, keys client.Keys, arcs []shardmap.Arc, log *rangeLog,
+	read func(rangeReader, client.Keys, client.ScanOption) error,
+) error {
+	var reader rangeReader = c.opts.Executor
+	if arcs = slotsOf(keys, arcs); len(arcs) > 1 {
+		var selections []client.Keys
+		for _, arc := range arcs {
+			selections = append(selections, keys.InSlots(arc))
+		}
+		token, err := c.opts.Executor.OpenSnapshot(ctx, selections)
+		if err != nil {
+			return err
+		}
+		defer func() { _, _ = c.opts.Executor.CloseSnapshot(ctx, token) }() // otherwise it expires
+		reader = c.opts.Executor.Snapshot(token)
+	}
+	for _, arc := range arcs {
+		var report client.ScanReport
+		if err := read(reader, keys.InSlots(arc), client.WithReport(&report)); err != nil {
+			return err
+		}
+		log.add(keys, arc, report.Token())
+	}
+	return nil
+}
+
+// slotsOf returns the parts of some arcs in which there can be keys of a selection.
+func slotsOf(keys client.Keys, arcs []shardmap.Arc) []shardmap.Arc {
+	from, to := keys.Bounds()
+	slot, tagged := keyrange.Range{From: from, To: to}.TagSlot()
+	if tagged && slices.ContainsFunc(arcs, func(arc shardmap.Arc) bool { return arc.Contains(slot) }) {
+		return []shardmap.Arc{{From: slot, To: slot + 1}}
+	}
+	if tagged {
+		return nil
+	}
+	return arcs
+}
+
+// matchingKeys uses key order, in which the nodes of release 0.8.0 can show one moment too.
+func (c *conn) matchingKeys(ctx context.Context, match glob.Pattern, log *rangeLog) (found []protocol.Value, _ error) {
+	keys := client.Prefix(match.Prefix())
+	if err := c.opts.Executor.AuthorizeScan(ctx, keys); err != nil { // also if the port has none of their slots
+		return nil, err
+	}
+	err := c.atOneMoment(ctx, keys, c.served(), log, func(r rangeReader, keys client.Keys, report client.ScanOption) error {
+		for item, err := range r.Scan(ctx, keys, client.KeysOnly(), report) {
+			if err == nil && match.Matches(item.Key) {
+				found, err = c.appendKey(found, item.Key)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (c *conn) appendKey(found []protocol.Value, key string) ([]protocol.Value, error) {
+	return append(found, protocol.Bulk(key)), c.replyMemory.Reserve(keyOverhead + len(key))
+}
+
+// firstKeys returns up to limit keys from the start of some slots.
+func (c *conn) firstKeys(slots shardmap.Arc, limit int) (found []protocol.Value, _ error) {
+	for key, err := range c.opts.Executor.ScanKeys(c.inDatabase(), client.All(), []shardmap.Arc{slots}, client.Piecewise(), client.Limit(limit)) {
+		if err == nil {
+			found, err = c.appendKey(found, key)
 		}
 		if err != nil {
 			return nil, err
@@ -59,26 +131,24 @@ func (c *conn) keys(args [][]byte) protocol.Value {
 	if problem.IsError() {
 		return problem
 	}
-	found, err := c.collect(c.inDatabase(), match, c.served())
+	found, err := c.matchingKeys(c.inDatabase(), match, nil)
 	if err != nil {
 		return command.Failure(err)
 	}
 	return protocol.Array(found...)
 }
 
-func (c *conn) count(ctx context.Context, arcs []shardmap.Arc) (total uint64, _ error) {
-	for _, arc := range arcs {
-		n, err := c.opts.Executor.Count(ctx, client.All().InSlots(arc))
-		if err != nil {
-			return 0, err
-		}
+func (c *conn) count(ctx context.Context, arcs []shardmap.Arc, log *rangeLog) (total uint64, _ error) {
+	err := c.atOneMoment(ctx, client.All(), arcs, log, func(r rangeReader, keys client.Keys, report client.ScanOption) error {
+		n, err := r.Count(ctx, keys, report)
 		total += n
-	}
-	return total, nil
+		return err
+	})
+	return total, err
 }
 
 func (c *conn) countKeys(arcs []shardmap.Arc) protocol.Value {
-	total, err := c.count(c.inDatabase(), arcs)
+	total, err := c.count(c.inDatabase(), arcs, nil)
 	if err != nil {
 		return command.Failure(err)
 	}
@@ -109,7 +179,7 @@ func (c *conn) estimateKeys() (text string) {
 	return text
 }
 
-// scanToCount is a keycount.Scan. It needs no quorum, so one shard without a leader does not hold it up.
+// scanToCount is a keycount.Scan. It needs no quorum and no hold, so it waits for no leader and delays no writer.
 func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after string, limit int) iter.Seq2[keycount.Key, error] {
 	return func(yield func(keycount.Key, error) bool) {
 		keys, now := client.All().InSlots(slots).After(after), s.opts.ShardTime()
@@ -129,7 +199,7 @@ func (s *Server) scanToCount(ctx context.Context, slots shardmap.Arc, after stri
 func (c *conn) randomKey([][]byte) protocol.Value {
 	arcs := c.served()
 	for _, arc := range append(from(arcs, shardmap.Slot(c.random.IntN(shardmap.Slots))), arcs...) {
-		found, err := c.collect(c.inDatabase(), glob.All, []shardmap.Arc{arc}, client.Limit(1))
+		found, err := c.firstKeys(arc, 1)
 		if err != nil {
 			return command.Failure(err)
 		}
@@ -197,7 +267,7 @@ func (c *conn) getKeysInSlot(args [][]byte) protocol.Value {
 	case limit == 0:
 		return protocol.Array()
 	}
-	found, err := c.collect(c.inDatabase(), glob.All, []shardmap.Arc{slot}, client.Limit(int(min(limit, math.MaxInt32))))
+	found, err := c.firstKeys(slot, int(min(limit, math.MaxInt32)))
 	if err != nil {
 		return command.Failure(err)
 	}

@@ -48,6 +48,7 @@ type scanOptions struct {
 	match glob.Pattern
 	count int
 	only  typeFilter
+	log   *rangeLog // nil outside transactions and scripts
 }
 
 // typeFilter selects keys by the name of their type. If it is nil, all are selected.
@@ -108,7 +109,7 @@ func (c *conn) scan(args [][]byte) protocol.Value {
 
 // matchingPage returns those keys of a page that the options select.
 func (c *conn) matchingPage(ctx context.Context, at cursor, o scanOptions) (found []protocol.Value, next cursor, _ error) {
-	page, next, err := c.scanPage(ctx, client.Prefix(o.match.Prefix()), at, o.count)
+	page, next, err := c.scanPage(ctx, client.Prefix(o.match.Prefix()), at, o)
 	if err != nil {
 		return nil, next, err
 	}
@@ -144,26 +145,29 @@ func (c *conn) keysOfType(ctx context.Context, keys []string, wanted typeFilter)
 	return found, nil
 }
 
-// scanPage returns about count keys from a position on, and the position after them.
-func (c *conn) scanPage(ctx context.Context, keys client.Keys, at cursor, count int) (page []string, next cursor, err error) {
+// scanPage returns about o.count keys from a position on, and the position after them.
+func (c *conn) scanPage(ctx context.Context, keys client.Keys, at cursor, o scanOptions) (page []string, next cursor, err error) {
 	arcs := from(c.served(), at.slot)
 	if at.rank > 0 && len(arcs) > 0 && arcs[0].From == at.slot {
-		return c.scanSlot(ctx, keys, at)
+		return c.scanSlot(ctx, keys, at, o.log)
 	}
 	for _, arc := range arcs {
-		// One key more than is wanted shows whether the last slot is complete.
-		for item, err := range c.opts.Executor.Scan(ctx, keys.InSlots(arc), client.BySlot(), client.KeysOnly(), client.Limit(count+1-len(page))) {
+		var report client.ScanReport
+		limit := client.Limit(o.count + 1 - len(page)) // one key more than is wanted shows whether the last slot is complete
+		for key, err := range c.opts.Executor.ScanKeys(ctx, keys, []shardmap.Arc{arc}, client.Piecewise(), limit, client.WithReport(&report)) {
 			if err != nil {
 				return nil, next, err
 			}
-			page = append(page, item.Key)
+			page = append(page, key)
 		}
-		if len(page) <= count {
+		if len(page) <= o.count {
+			o.log.add(keys, arc, report.Token())
 			continue
 		}
-		next.slot = shardmap.SlotOf([]byte(page[count]))
+		next.slot = shardmap.SlotOf([]byte(page[o.count]))
+		o.log.add(keys, shardmap.Arc{From: arc.From, To: next.slot}, report.Token())
 		if page = slices.DeleteFunc(page, func(key string) bool { return shardmap.SlotOf([]byte(key)) == next.slot }); len(page) == 0 {
-			return c.scanSlot(ctx, keys, next)
+			return c.scanSlot(ctx, keys, next, o.log)
 		}
 		break
 	}
@@ -171,10 +175,10 @@ func (c *conn) scanPage(ctx context.Context, keys client.Keys, at cursor, count 
 }
 
 // scanSlot returns the rest of one slot, or as much of it as fits a page.
-func (c *conn) scanSlot(ctx context.Context, keys client.Keys, at cursor) ([]string, cursor, error) {
+func (c *conn) scanSlot(ctx context.Context, keys client.Keys, at cursor, log *rangeLog) ([]string, cursor, error) {
 	position := slotorder.Position{Database: c.env.Database, Slot: at.slot, Rank: at.rank}
 	position.From, position.To = keys.Bounds()
-	window, err := c.slotWindow(ctx, keys, position)
+	window, err := c.slotWindow(ctx, keys, position, log)
 	if err != nil {
 		return nil, cursor{}, err
 	}
@@ -182,16 +186,24 @@ func (c *conn) scanSlot(ctx context.Context, keys client.Keys, at cursor) ([]str
 	if page.Next == slotorder.End {
 		return page.Keys, cursor{slot: at.slot + 1}, nil
 	}
-	if position.Rank = page.Next; page.Continues {
+	if position.Rank = page.Next; page.Continues && log == nil {
 		c.slotWindows.Put(position, window, time.Now())
 	}
 	return page.Keys, cursor{at.slot, page.Next}, nil
 }
 
-// slotWindow returns the keys that the previous page has left, or else reads the whole slot.
-func (c *conn) slotWindow(ctx context.Context, keys client.Keys, at slotorder.Position) (slotorder.Window, error) {
-	if window, cached := c.slotWindows.Take(at, time.Now()); cached {
-		return window, c.opts.Executor.AuthorizeScan(ctx, keys)
+// slotWindow returns the keys that the previous page has left, or else reads the whole slot. A transaction or
+// script always reads it, since the keys of an earlier page may have changed.
+func (c *conn) slotWindow(ctx context.Context, keys client.Keys, at slotorder.Position, log *rangeLog) (slotorder.Window, error) {
+	if log == nil {
+		if window, cached := c.slotWindows.Take(at, time.Now()); cached {
+			return window, c.opts.Executor.AuthorizeScan(ctx, keys)
+		}
 	}
-	return slotorder.Read(c.opts.Executor.ScanKeys(ctx, keys, []shardmap.Arc{{From: at.Slot, To: at.Slot + 1}}), at.Rank, maxScanPage)
+	var report client.ScanReport
+	slot := shardmap.Arc{From: at.Slot, To: at.Slot + 1}
+	all := c.opts.Executor.ScanKeys(ctx, keys, []shardmap.Arc{slot}, client.Piecewise(), client.WithReport(&report))
+	window, err := slotorder.Read(all, at.Rank, maxScanPage)
+	log.add(keys, slot, report.Token())
+	return window, err
 }

@@ -4,15 +4,43 @@ import (
 	"context"
 	"strings"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/ports/resp/command"
 	"github.com/ringfort/ringfort/node/ports/resp/glob"
 	"github.com/ringfort/ringfort/node/ports/resp/protocol"
+	"github.com/ringfort/ringfort/raftstore/state/kvop"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // This file lets transactions and scripts survey the keyspace, that is, read it without naming keys. A survey
-// shows the changes of its view, but is not isolated, because transactions cannot lock a range (ADR 0115).
+// shows the changes of its view, and its replies stand only if the ranges that it has read are unchanged (RP8).
+
+// rangeLog has the ranges that one survey has read. A nil one ignores them.
+type rangeLog struct {
+	database database.Number
+	ranges   []*kvv1.KeyRange
+}
+
+// add takes the keys in some slots, which may be none, and the position of the scan that has read them.
+func (l *rangeLog) add(keys client.Keys, slots shardmap.Arc, position client.Token) {
+	if l == nil || !slots.Valid() {
+		return
+	}
+	from, to := keys.Bounds()
+	for _, slots := range slotsOf(keys, []shardmap.Arc{slots}) {
+		r := kvop.RangeToProto(keyrange.Range{Database: l.database, From: from, To: to, Slots: slots})
+		for arc, version := range position.Versions() {
+			if arc.Overlaps(slots) {
+				r.Versions = append(r.Versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)}, Version: version})
+			}
+		}
+		l.ranges = append(l.ranges, r)
+	}
+}
 
 // surveyHandler serves a command on a view. ctx has the time limit of the transaction or script.
 type surveyHandler = func(c *conn, ctx context.Context, v *command.View, args [][]byte) protocol.Value
@@ -31,19 +59,19 @@ func (c *conn) surveyForScript(ctx context.Context, v *command.View, args [][]by
 	return c.resolve(args).survey(c, ctx, v, args)
 }
 
-// readStored runs a read with the client's credentials, which the context with the time limit lacks. It
-// returns false if it has aborted the view.
-func (c *conn) readStored(limit context.Context, v *command.View, name []byte, read func(context.Context) error) bool {
-	return v.ReadUnisolated(func() error {
+// readStored runs a read with the client's credentials, which the context with the time limit lacks.
+func (c *conn) readStored(limit context.Context, name []byte, read func(context.Context, *rangeLog) error) func() ([]*kvv1.KeyRange, error) {
+	return func() ([]*kvv1.KeyRange, error) {
 		ctx, cancel := context.WithCancel(c.inDatabase())
 		defer cancel()
 		defer context.AfterFunc(limit, cancel)()
-		err := read(ctx)
+		log := &rangeLog{database: c.env.Database}
+		err := read(ctx, log)
 		if limit.Err() != nil {
-			return kverr.New(kverr.Invalid, "script exceeded its time limit in %s; nothing was written. Use SCAN outside the script", strings.ToUpper(string(name)))
+			err = kverr.New(kverr.Invalid, "script exceeded its time limit in %s; nothing was written. Use SCAN outside the script", strings.ToUpper(string(name)))
 		}
-		return err
-	})
+		return log.ranges, err
+	}
 }
 
 func (c *conn) surveyKeys(ctx context.Context, v *command.View, args [][]byte) protocol.Value {
@@ -52,10 +80,11 @@ func (c *conn) surveyKeys(ctx context.Context, v *command.View, args [][]byte) p
 		return problem
 	}
 	var found []protocol.Value
-	if !c.readStored(ctx, v, args[0], func(ctx context.Context) (err error) {
-		found, err = c.collect(ctx, match, c.served())
+	read := c.readStored(ctx, args[0], func(ctx context.Context, log *rangeLog) (err error) {
+		found, err = c.matchingKeys(ctx, match, log)
 		return err
-	}) {
+	})
+	if !v.Survey(command.OneMoment, read) {
 		return v.Aborted()
 	}
 	return protocol.Array(v.Amend(found, match, nil, shardmap.Arc{To: shardmap.Slots})...)
@@ -70,10 +99,12 @@ func (c *conn) surveyScan(ctx context.Context, v *command.View, args [][]byte) p
 	}
 	var found []protocol.Value
 	var next cursor
-	if !c.readStored(ctx, v, args[0], func(ctx context.Context) (err error) {
+	read := c.readStored(ctx, args[0], func(ctx context.Context, log *rangeLog) (err error) {
+		o.log = log
 		found, next, err = c.matchingPage(ctx, at, o)
 		return err
-	}) || !v.Reserve(protocol.Array(found...).Size()) {
+	})
+	if !v.Survey(command.Piecewise, read) || !v.Reserve(protocol.Array(found...).Size()) {
 		return v.Aborted()
 	}
 	completed := shardmap.Arc{From: at.slot, To: next.slot}
@@ -85,20 +116,23 @@ func (c *conn) surveyScan(ctx context.Context, v *command.View, args [][]byte) p
 
 func (c *conn) surveySize(ctx context.Context, v *command.View, args [][]byte) protocol.Value {
 	var stored uint64
-	if !c.readStored(ctx, v, args[0], func(ctx context.Context) (err error) {
-		stored, err = c.count(ctx, c.served())
+	read := c.readStored(ctx, args[0], func(ctx context.Context, log *rangeLog) (err error) {
+		stored, err = c.count(ctx, c.served(), log)
 		return err
-	}) {
+	})
+	if !v.Survey(command.OneMoment, read) {
 		return v.Aborted()
 	}
 	return protocol.Int(max(int64(stored)+int64(v.Growth()), 0))
 }
 
+// surveyInfo logs no range, because the key counts of INFO are estimates.
 func (c *conn) surveyInfo(ctx context.Context, v *command.View, args [][]byte) (reply protocol.Value) {
-	if !c.readStored(ctx, v, args[0], func(context.Context) error {
+	read := c.readStored(ctx, args[0], func(context.Context, *rangeLog) error {
 		reply = c.info(args)
 		return nil
-	}) || !v.Reserve(reply.Size()) {
+	})
+	if !v.Survey(command.Piecewise, read) || !v.Reserve(reply.Size()) {
 		return v.Aborted()
 	}
 	return reply

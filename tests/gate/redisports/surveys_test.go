@@ -2,8 +2,14 @@ package redisports
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/ports/resp"
 )
@@ -68,5 +74,128 @@ func TestASurveyWithoutPermissionDiscardsItsTransaction(t *testing.T) {
 		}
 		s.want(evalOf("redis.call('SET', 'a/k', 1) return redis.pcall('SCAN', 0)", "0"), "NOPERM", "EXISTS a/k", "0")
 		s.want(evalOf("return redis.call('SCAN', 0, 'MATCH', 'a/*')", "0"), `["0" []]`)
+	})
+}
+
+// sixShards has round trips of 1 ms, so that commands overlap.
+var sixShards = nodetest.Options{Shards: 6, Latency: 500 * time.Microsecond}
+
+func TestRP8_OnlyOneScriptGetsTheLastSeat(t *testing.T) {
+	withCluster(t, sixShards, func(t *testing.T, c *cluster) {
+		clients := []*session{c.connect(plainPort, 0), c.connect(plainPort, 0), c.connect(plainPort, 1), c.connect(plainPort, 2)}
+		for _, s := range clients {
+			s.want("SELECT 2", "OK")
+		}
+		for _, taken := range []string{
+			"#redis.call('KEYS', ARGV[1]..'*')",
+			"#redis.call('SCAN', 0, 'MATCH', ARGV[1]..'*')[2]",
+			"redis.call('DBSIZE')",
+		} {
+			for round, prefix := range []string{"a:", "b:", "c:", "{d}:"} {
+				take := []string{"SET", "SADD"}[round%2]
+				script := "if " + taken + " >= 1 then return 0 end redis.call('" + take + "', KEYS[1], 1) return 1"
+				replies := make([]string, len(clients))
+				var running sync.WaitGroup
+				for i, s := range clients {
+					running.Go(func() { replies[i] = s.do(evalOf(script, fmt.Sprintf("1 %s%d %s", prefix, i, prefix))).String() })
+				}
+				running.Wait()
+				if slices.Sort(replies); strings.Join(replies, " ") != "0 0 0 1" {
+					t.Errorf("with %s, the replies for %s are %q", taken, prefix, replies)
+				}
+				clients[0].want("FLUSHDB", "OK")
+			}
+		}
+		c.wantNoMemoryHeld()
+	})
+}
+
+// One key moves between the shards all the time, and the key "at" has its name.
+func TestRP8_SurveysShowOneMoment(t *testing.T) {
+	const move = "redis.call('DEL', redis.call('GET', KEYS[1])) redis.call('SET', ARGV[1], 1) return redis.call('SET', KEYS[1], ARGV[1])"
+	withCluster(t, sixShards, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.want("MSET at k:first k:first 1", "OK")
+		defer c.keepWriting(1, evalOf(move, "1 at k:$n"))()
+		for range 15 {
+			s.want("DBSIZE", "2")
+			s.wantItems(s.do("KEYS k:*"), 1)
+			s.want(evalOf(scanLoop("'MATCH', 'k:*'", ""), "0"), "1")
+			s.want(evalOf("return redis.call('KEYS', 'k:*')[1] == redis.call('GET', KEYS[1])", "1 at"), "1")
+			s.want(evalOf("return redis.call('KEYS', 'k:*')[1] == redis.call('KEYS', 'k*')[1]", "0"), "1")
+		}
+	})
+}
+
+// The node leads shards that are not adjacent, and a key moves between the first and the last of them.
+func TestRP8_TheClusterPortShowsItsSlotsAtOneMoment(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 3, Latency: 500 * time.Microsecond}, func(t *testing.T, c *cluster) {
+		const low, middle, high = "b", "c", "a"
+		c.lead(low, 0)
+		c.lead(middle, 1)
+		c.lead(high, 0)
+		c.connect(plainPort, 0).want("MSET "+low+" 1 "+middle+" 1", "OK")
+		s := c.connect(clusterPort, 0)
+		c.eventually("the node serves only its slots", func() bool { return s.do("DBSIZE").String() == "1" })
+		defer c.keepWriting(1, "RENAME "+low+" "+high, "RENAME "+high+" "+low)()
+		for range 20 {
+			s.want("DBSIZE", "1", evalOf("return redis.call('DBSIZE') + #redis.call('KEYS', '*')", "0"), "2")
+			s.wantItems(s.do("KEYS *"), 1)
+		}
+	})
+}
+
+func TestRP8_ScriptsClearACacheBesideItsWriters(t *testing.T) {
+	const n = 2000
+	withCluster(t, sixShards, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		for _, script := range []string{
+			"local keys = redis.call('KEYS', 'cache:*') for _, key in ipairs(keys) do redis.call('DEL', key) end return #keys",
+			scanLoop("'MATCH', 'cache:*'", "redis.call('DEL', key)"),
+		} {
+			s.addAll("MSET", formatted("cache:old%d v", n))
+			stopFirst, stopSecond := c.keepWriting(1, "SET cache:new$n v"), c.keepWriting(2, "INCR cache:counter")
+			reply := s.do(evalOf(script, "0"))
+			stopFirst()
+			stopSecond()
+			if deleted, _ := strconv.Atoi(reply.String()); deleted < n {
+				t.Errorf("%s: %v", script, reply)
+			}
+			s.want("KEYS cache:old*", "[]")
+		}
+	})
+}
+
+func TestRP8_TransactionsSurveyABusyDatabase(t *testing.T) {
+	withCluster(t, sixShards, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.want("MSET a 0 b 0 c 0 mine 0", "OK")
+		defer c.keepWriting(1, "INCR a")()
+		defer c.keepWriting(2, "INCR b", "INCR c")()
+		for _, other := range []string{"PING", "GET a", "INCR mine", "INCR a"} {
+			replies := s.pipeline("MULTI", other, "DBSIZE", "KEYS *", "EXEC")
+			if got := replies[4]; len(got.Items) != 3 || got.Items[1].String() != "4" || len(got.Items[2].Items) != 4 {
+				t.Errorf("with %s: %v", other, got)
+			}
+		}
+	})
+}
+
+func TestScanAndInfoDelayNoWriter(t *testing.T) {
+	withCluster(t, sixShards, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		s.fill("k", 20)
+		stopFirst, stopSecond := c.keepWriting(1, "SET k$n v"), c.keepWriting(2, "SET k$n v")
+		for range 10 {
+			s.pipeline("SCAN 0 COUNT 1000", "INFO keyspace", "MULTI", "INFO", "EXEC", "RANDOMKEY")
+		}
+		stopFirst()
+		stopSecond()
+		for _, server := range c.Servers {
+			checks := server.Node().Parts().KV.RangeChecks()
+			if n := checks.Count(rangecheck.Unchanged) + checks.Count(rangecheck.Changed); n > 0 {
+				t.Errorf("%s has made %d checks, of which those that fail lead to holds", server.Name, n)
+			}
+		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 // This file builds transactions of the data API and takes their answers apart.
 
-// transaction returns the operation for a transaction that has at least one part, on keys of any slots.
+// transaction returns the operation for a transaction that has at least one key, on keys and ranges of any slots.
 func transaction(txn *kvv1.Txn) *kvv1.Operation {
 	op, lowest := &kvv1.Operation{Kind: kindTxn, Txn: txn}, shardmap.SlotEnd
 	note := func(key []byte) {
@@ -23,7 +23,11 @@ func transaction(txn *kvv1.Txn) *kvv1.Operation {
 		}
 	}
 	for _, c := range txn.Compares {
-		note(c.Key)
+		if kvop.IsRange(c) {
+			txn.CrossSlot = true
+		} else {
+			note(c.Key)
+		}
 	}
 	for _, leaves := range [][]*kvv1.Leaf{txn.Then, txn.Otherwise} {
 		for _, l := range leaves {

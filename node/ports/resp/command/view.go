@@ -18,7 +18,7 @@ import (
 const maxViewWork = 256 << 20
 
 // View is a private copy of some keys. Commands change the copy. Commit returns a transaction that
-// applies the changes if the keys that were read are unchanged.
+// applies the changes if the keys and ranges that were read are unchanged.
 type View struct {
 	env     *Env
 	keys    [][]byte
@@ -36,6 +36,7 @@ type View struct {
 	outbox  outbox          // see WithOutbox
 	kept    int             // counts the replies with strings; see charge
 	lazyReads
+	surveys
 	unchecked bool // see RunUnchecked
 }
 
@@ -164,11 +165,16 @@ func (v *View) Verify() *kvv1.Operation {
 	if parts(txn) == 0 {
 		return nil
 	}
+	for _, r := range v.ranges {
+		txn.Compares = append(txn.Compares, &kvv1.Compare{Kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, Range: r})
+		txn.Optimistic = true
+	}
 	// Reading again in the same log entry spares a retry one round trip. Without that, a node that is
 	// not the leader would lose every race for a busy key. Across slots it would cost more than it saves,
 	// because every shard would be locked even after a comparison has failed. These reads count toward
 	// the shard's limits whichever branch it takes.
-	if len(txn.Compares) > 0 && !v.undeclared && parts(txn)+len(v.keys) <= txnsize.SmallParts && v.stored <= state.MaxTxnRead && OneSlot(v.keys) {
+	oneSlot := OneSlot(v.keys) && len(v.ranges) == 0
+	if len(txn.Compares) > 0 && !v.undeclared && parts(txn)+len(v.keys) <= txnsize.SmallParts && v.stored <= state.MaxTxnRead && oneSlot {
 		for _, e := range v.entries {
 			txn.Otherwise = append(txn.Otherwise, leafOf(Load(e.key)))
 		}

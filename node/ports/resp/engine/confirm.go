@@ -32,7 +32,8 @@ func sameVersion(a, b *kvv1.Answer) bool { return a.Version == b.Version }
 
 // confirm takes the place of the commit if nothing was written, and reports whether the group has to run again.
 func (g *group) confirm(view *command.View) (again bool) {
-	readLater := view.Torn() || view.Undeclared()
+	surveyed := len(view.Surveyed()) > 0 && !view.Aborted().IsError() // the keys must have held after those reads
+	readLater := view.Torn() || view.Undeclared() || surveyed
 	switch {
 	case len(g.jobs) == 0, g.snapshot != nil && !readLater:
 		return false
@@ -51,7 +52,7 @@ func (g *group) confirm(view *command.View) (again bool) {
 		}
 	}
 	switch {
-	case !view.Torn() && command.OneState(reads, seen):
+	case !view.Torn() && !surveyed && command.OneState(reads, seen):
 	case g.alone != nil:
 		g.turn.await(func() { again = g.confirmBySnapshot(view, reads, seen) })
 	case view.Torn():

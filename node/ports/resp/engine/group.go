@@ -37,6 +37,7 @@ type group struct {
 	deadline    time.Time // for running again after a lost race
 
 	reservation reservation
+	hold        hold
 
 	// These belong to one run and the dry runs before it.
 	runBegan time.Time
@@ -87,6 +88,7 @@ func runGroup(jobs []*job, id queueID, t *turn) {
 		again = g.attempt()
 	}
 	g.release()
+	g.hold.release()
 }
 
 // attempt runs the jobs on a new view, and reports whether they have to run again. A view may mix different
@@ -115,7 +117,10 @@ func (g *group) attempt() (again bool) {
 		return true
 	}
 	txn := g.transactionOf(view)
-	if txn == nil {
+	switch {
+	case txn == nil && len(view.Surveyed()) > 0 && !view.Aborted().IsError():
+		return g.confirmSurveys(view)
+	case txn == nil:
 		return g.confirm(view)
 	}
 	if problem := command.CheckSize(txn); problem.IsError() {
@@ -129,7 +134,7 @@ func (g *group) attempt() (again bool) {
 // load reads the keys, unless the last attempt has left their answers.
 func (g *group) load() (problem protocol.Value) {
 	switch {
-	case g.alone != nil && g.isLate() && !g.hasReservedRun():
+	case g.alone != nil && g.isLate() && !g.hasReservedRun() && g.hold.end == nil:
 		return g.lateReply
 	case len(g.answers) > 0:
 	case g.alone == nil:
@@ -169,6 +174,7 @@ func (g *group) compute() *command.View {
 // awaitPostponed lets a script wait for its shard without holding an interpreter.
 func (g *group) awaitPostponed(view *command.View) (again bool) {
 	g.restart()
+	g.hold.release()
 	g.lateReply = view.Aborted()
 	_, problem := g.alone.session.Read(view.Postponed(), command.Probe, g.readMode)
 	if problem.IsError() {
@@ -204,6 +210,9 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 		g.declineIf(func(j *job) bool { return !g.claim(j) })
 		return false
 	}
+	if g.hold.id == 0 { // the commit would wait for a reader's hold
+		g.hold.release()
+	}
 	var answer *kvv1.Answer
 	g.turn.await(func() { answer = g.send(txn) })
 	switch {
@@ -226,7 +235,7 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 // send runs a transaction. Its second branch only saves a round trip, so it is left out if the values that it
 // reads have grown too large.
 func (g *group) send(txn *kvv1.Operation) *kvv1.Answer {
-	txn.Txn.Reservation = g.reservation.id
+	txn.Txn.Reservation, txn.Txn.Hold = g.reservation.id, g.hold.id
 	txn.Txn.RefuseOutdated = true // the executor withdraws it once an attempt is in doubt
 	mode := executor.Mode{Memory: g.memory, Abandoned: g.abandoned}
 	if g.alone == nil {
@@ -248,7 +257,7 @@ func (g *group) loseRace(view *command.View, current []*kvv1.Answer) {
 		persist := (onBusyKey || g.queue.family != "") && time.Now().Before(g.deadline)
 		g.declineIf(func(j *job) bool { return j.reads && !(persist && j.needsView) })
 	}
-	if g.reserve(view) {
+	if g.holdRanges(view) || g.reserve(view) {
 		g.restart()
 		g.fetchUndeclared(view)
 		return
