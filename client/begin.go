@@ -7,7 +7,8 @@ import "context"
 //
 // It never returns values that did not exist together. If other writers have made that impossible, the read
 // returns [ErrConflict], and so do all later reads and Commit. After the transaction has ended, reads return
-// [ErrTxDone]. Put, Delete and Add, which cannot return an error, then panic.
+// [ErrTxDone]. Put, Delete and Add cannot return an error. They then write nothing and log that, and [Tx.Err]
+// returns ErrTxDone.
 type Transaction struct {
 	*Tx
 	call  txCall
@@ -30,7 +31,7 @@ type Transaction struct {
 // Nothing protects the transaction from other writers, so on busy keys it can fail every time. Prefer
 // [Client.Update] if the work can be repeated, and [Client.Snapshot] if it only reads.
 //
-// Begin has the limits of Update, and accepts [WithGuard], [WithSession], [Explain] and [WithoutRequestID].
+// Begin has the limits of Update, and accepts [WithGuard], [WithResult], [WithSession], [Explain] and [WithoutRequestID].
 func (c *Client) Begin(ctx context.Context, opts ...WriteOption) (*Transaction, error) {
 	t := new(Transaction)
 	ctx, t.trace = c.trace(ctx, verbBegin, 0)
@@ -70,9 +71,9 @@ func (t *Transaction) Commit() (err error) {
 	if len(t.writes) == 0 {
 		return t.checkGuards(ctx)
 	}
-	changed, err := t.commitIfUnchanged(ctx, nil)
-	if changed != "" {
-		return t.conflict(changed, nil)
+	found, err := t.commitIfUnchanged(ctx, nil)
+	if found.name != "" {
+		return t.conflict(found, nil)
 	}
 	return err
 }

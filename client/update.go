@@ -36,7 +36,7 @@ const (
 // message names the conflicts. On a contended key, Update sends no commit that is unlikely to finish in time.
 //
 // The keys read and the keys written count toward the limits of [Txn.Commit]. Update accepts
-// [WithGuard], [WithSession], [Explain] and [WithoutRequestID].
+// [WithGuard], [WithResult], [WithSession], [Explain] and [WithoutRequestID].
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error, opts ...WriteOption) (err error) {
 	ctx, t := c.trace(ctx, verbUpdate, 0)
 	defer t.end(nil, &err)
@@ -109,13 +109,13 @@ func (u *update) try(ctx context.Context, fn func(tx *Tx) error) (changed string
 		return "", nil, err
 	}
 	sent := u.client.now()
-	changed, err = tx.commitIfUnchanged(ctx, u.prepareCommit)
+	found, err := tx.commitIfUnchanged(ctx, u.prepareCommit)
 	if err == nil {
 		now := u.client.now()
 		u.ticket.Note(turns.Times{Run: now - u.runBegan, Commit: now - sent})
 		u.fastestCommit = min(cmp.Or(u.fastestCommit, now-sent), now-sent)
 	}
-	return changed, nil, err
+	return found.name, nil, err
 }
 
 func (u *update) timeBeforeReserving() time.Duration {

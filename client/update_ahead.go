@@ -227,22 +227,27 @@ func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans [
 	return items, len(a.scans) == 0 && showOneMoment(calls)
 }
 
+// newScan begins a scan that its caller checks, and ends even if there is an error. A count has no limit.
+func (r *rounds) newScan(ctx context.Context, shape scanShape, limit int) (*scan, error) {
+	return r.client.newScan(ctx, shape.verb, shape.keys, []ScanOption{scanOption(func(c *scanConfig) {
+		c.tree, c.reverse = shape.tree, shape.reverse
+		c.keysOnly, c.forCheck = shape.keysOnly, true
+		c.session = r.session
+		if shape.anyType {
+			c.used |= optAnyType
+		}
+		if shape.verb != verbCount {
+			c.limit = uint64(limit)
+		}
+	})})
+}
+
 // fetch runs the scan, unless the items of all scans already have the size of a transaction's reads.
 func (a *aheadScan) fetch(ctx context.Context, r *rounds, size *atomic.Int64) {
 	if size.Load() > maxTxnRead {
 		return
 	}
-	s, err := r.client.newScan(ctx, a.shape.verb, a.shape.keys, []ScanOption{scanOption(func(c *scanConfig) {
-		c.tree, c.reverse = a.shape.tree, a.shape.reverse
-		c.keysOnly, c.forCheck = a.shape.keysOnly, true
-		c.session = r.session
-		if a.shape.anyType {
-			c.used |= optAnyType
-		}
-		if a.shape.verb != verbCount {
-			c.limit = uint64(a.limit)
-		}
-	})})
+	s, err := r.newScan(ctx, a.shape, a.limit)
 	defer s.end(&err)
 	switch {
 	case err != nil:
@@ -275,7 +280,7 @@ func (tx *Tx) reconcileAhead(ctx context.Context, a *readAhead, items []Item) bo
 		tx.rounds.sawPosition(s.position)
 	}
 	floor := tx.rounds.versionsSeen()
-	if changed, err := tx.rounds.findChanged(ctx, items, scans); changed != "" || err != nil {
+	if found, err := tx.rounds.findChanged(ctx, items, scans); found.name != "" || err != nil {
 		return false
 	}
 	tx.floor = floor

@@ -12,11 +12,35 @@ import (
 
 // This file ends a run: it commits its writes if its reads still hold.
 
-// commitIfUnchanged applies the writes if all reads still hold, and otherwise returns a key that
-// has changed. A key that was created and deleted since it was read as absent does no harm here:
+// commitIfUnchanged applies the writes if all reads still hold, and otherwise finds one that
+// does not. A key that was created and deleted since it was read as absent does no harm here:
 // all comparisons hold at one moment, and the function would read the same at that moment.
 // prepare, which may be nil, adds a hold or a reservation.
-func (tx *Tx) commitIfUnchanged(ctx context.Context, prepare func(*Txn)) (changed string, err error) {
+func (tx *Tx) commitIfUnchanged(ctx context.Context, prepare func(*Txn)) (finding, error) {
+	tx.rescans = 0
+	for {
+		failed, err := tx.commitGuarded(ctx, tx.newCommit(prepare), tx.terms.guards)
+		if failed == nil {
+			return finding{}, err
+		}
+		if failed.of == nil {
+			return finding{name: failed.key}, nil
+		}
+		// A range is also false if it was locked, or if the history could not tell.
+		found, err := tx.rounds.findChangedRange(ctx, tx.scannedRanges(), nil)
+		if err != nil {
+			return found, err
+		}
+		if found.name == "" {
+			found = finding{name: failed.key, ofHistory: true, undecided: true}
+		}
+		if found, err = tx.doubt(ctx, found); err != errReadAgain {
+			return found, err
+		}
+	}
+}
+
+func (tx *Tx) newCommit(prepare func(*Txn)) *Txn {
 	t := tx.rounds.client.Txn().Then(tx.writes...)
 	type read struct {
 		slot shardmap.Slot
@@ -38,7 +62,7 @@ func (tx *Tx) commitIfUnchanged(ctx context.Context, prepare func(*Txn)) (change
 	if prepare != nil {
 		prepare(t)
 	}
-	return tx.commitGuarded(ctx, t, tx.terms.guards)
+	return t
 }
 
 // finishReading ends a run with nothing to commit, and returns the key of the conflict that has ended its reads,
@@ -70,17 +94,17 @@ func (tx *Tx) readItems() (items []Item) {
 	return items
 }
 
-// findChanged returns a key or a range that has changed since it was read. It has no limits, and takes no
+// findChanged finds a key or a range that has changed since it was read. It has no limits, and takes no
 // locks. An absent key that may have come and gone is looked up in the history like a range.
-func (r *rounds) findChanged(ctx context.Context, items []Item, scans []txScan) (changed string, err error) {
+func (r *rounds) findChanged(ctx context.Context, items []Item, scans []txScan) (finding, error) {
 	again, calls, err := r.get(ctx, items)
 	if err != nil {
-		return "", err
+		return finding{}, err
 	}
 	scans = slices.Clip(scans)
 	for i, item := range items {
 		if again[i].Version != item.Version {
-			return item.Key, nil
+			return finding{name: item.Key}, nil
 		}
 		if item.Version == 0 && !calls[i].isUnwrittenSince(item.Served.ShardVersion) {
 			since := Token{ranges: []versionRange{{calls[i].slot, calls[i].slot + 1, item.Served.ShardVersion}}}

@@ -37,25 +37,27 @@ func (tx *Tx) checkGuards(ctx context.Context) error {
 	return err
 }
 
-// commitGuarded commits t with guards, and returns the key of any other comparison that has failed.
+// commitGuarded commits t with guards, and returns any other comparison that has failed.
 // The guards come first, so that a conflict cannot hide their failure.
-func (tx *Tx) commitGuarded(ctx context.Context, t *Txn, guards []Compare) (changed string, err error) {
+func (tx *Tx) commitGuarded(ctx context.Context, t *Txn, guards []Compare) (*Compare, error) {
 	t.compares = slices.Insert(t.compares, 0, guards...)
 	t.refuseOutdated = len(guards) == 0 // a refusal need not name the first false comparison
 	one, err := tx.rounds.commit(ctx, t, tx.terms.identity)
 	failed := int(one.answer.GetPart())
 	if outdated, ok := errors.AsType[*kverr.Outdated](err); ok && !one.inDoubt {
 		failed = outdated.Compare
-	} else if err != nil || !one.answer.GetOtherwise() {
-		return "", err
+	} else if err != nil {
+		return nil, err
+	} else if !one.answer.GetOtherwise() {
+		return nil, nil
 	}
 	switch {
 	case failed < 1 || failed > len(t.compares):
-		return "", &Error{Op: tx.rounds.verb.String(), Kind: ErrInternal, Err: errors.New("the response does not name the comparison that failed")}
+		return nil, &Error{Op: tx.rounds.verb.String(), Kind: ErrInternal, Err: errors.New("the response does not name the comparison that failed")}
 	case failed <= len(guards):
-		return "", &Error{Op: tx.rounds.verb.String(), Key: guards[failed-1].key, Kind: ErrConditionFailed, Err: errGuardFailed}
+		return nil, &Error{Op: tx.rounds.verb.String(), Key: guards[failed-1].key, Kind: ErrConditionFailed, Err: errGuardFailed}
 	default:
-		return t.compares[failed-1].key, nil
+		return &t.compares[failed-1], nil
 	}
 }
 

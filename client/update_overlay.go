@@ -35,7 +35,7 @@ func (o *overlay) runPart(v verb, keys Keys, opts []ScanOption) error {
 	if err == nil && !s.keys.nothing {
 		err = o.runScan(s, mayBeAhead)
 	}
-	if err != errStop && err != errScanRest {
+	if err != errStop && err != errScanRest && err != errReadAgain {
 		failure = err
 	}
 	return err
@@ -55,7 +55,7 @@ func (o *overlay) runScan(s *scan, mayBeAhead bool) (err error) {
 			ahead = tx.ahead.takeScan(shape)
 		}
 	}
-	if o.read, err = tx.addScan(s.keys, o.first); err != nil {
+	if o.read, err = tx.addScan(shape, o.first); err != nil {
 		return err
 	}
 	o.first = cmp.Or(o.first, o.read)
@@ -165,6 +165,7 @@ func (o *overlay) emitUpTo(stored Item) error {
 			return err
 		}
 	}
+	o.read.digest = o.tx.terms.digestWith(o.read.digest, &stored)
 	if len(o.own) > 0 && o.own[0].Item.Key == stored.Key {
 		return o.emitOwn()
 	}

@@ -58,10 +58,10 @@ func (tx *Tx) appendWrittenRanges(names []string) []string {
 	return names
 }
 
-// findChangedRange returns the name of a range that is not known to be unchanged. window may be nil.
-func (r *rounds) findChangedRange(ctx context.Context, scans []txScan, window []*kvv1.ArcVersion) (changed string, err error) {
+// findChangedRange finds a range that is not known to be unchanged. window may be nil.
+func (r *rounds) findChangedRange(ctx context.Context, scans []txScan, window []*kvv1.ArcVersion) (finding, error) {
 	if len(scans) == 0 {
-		return "", nil
+		return finding{}, nil
 	}
 	req := &kvv1.CheckRequest{Window: window}
 	for _, s := range scans {
@@ -69,9 +69,9 @@ func (r *rounds) findChangedRange(ctx context.Context, scans []txScan, window []
 	}
 	result, err := r.client.check(ctx, r.verb, req)
 	if err != nil || result.GetVerdict() == verdictUnchanged {
-		return "", err
+		return finding{}, err
 	}
-	return scans[result.GetRange()].name(), nil
+	return finding{name: scans[result.GetRange()].name(), ofHistory: true, undecided: result.GetVerdict() == verdictCompacted}, nil
 }
 
 // scanOf describes keys that have been read completely.

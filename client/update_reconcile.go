@@ -29,9 +29,11 @@ func ConsistentReads() TxOption {
 type reconciler struct {
 	// These have shard versions from before the moment. Only the call's own are recent enough to search the
 	// history from them.
-	known Token // that the client had seen when the run began
-	floor Token // that the call has seen
-	moves int   // of the moment
+	known   Token // that the client had seen when the run began
+	floor   Token // that the call has seen
+	rescans int   // for the current read or commit
+	noSpans bool  // a check of the spans between its keys has had an error
+	moves   int   // of the moment
 
 	changed string // the key of the conflict that has ended the reads, or ""
 	refused []Keys // what the last read has asked for then
@@ -61,6 +63,14 @@ func (tx *Tx) read(keys []string) ([]Item, error) {
 	if tx.moment != nil {
 		return tx.readMomentReconciled(ctx, keys, selections)
 	}
+	for {
+		if items, err := tx.readCurrent(ctx, keys, selections); err != errReadAgain {
+			return items, err
+		}
+	}
+}
+
+func (tx *Tx) readCurrent(ctx context.Context, keys []string, selections []Keys) ([]Item, error) {
 	r := tx.rounds
 	before := r.versionsSeen()
 	items, calls, err := r.get(ctx, unread(keys))
@@ -103,19 +113,19 @@ func (tx *Tx) readMomentReconciled(ctx context.Context, keys []string, selection
 	if _, err := tx.rounds.read(ctx, unread(keys)); err != nil {
 		return nil, err
 	}
-	return nil, tx.conflict(keys[0], selections)
+	return nil, tx.conflict(finding{name: keys[0], undecided: true}, selections)
 }
 
 // admitOnMoment returns a conflict unless the snapshots show the run's moment for the keys.
 func (tx *Tx) admitOnMoment(ctx context.Context, selections []Keys) error {
 	for _, keys := range selections {
 		if !tx.momentHasSlots(keys) {
-			return tx.conflict(rangeName(keys), selections)
+			return tx.conflict(finding{name: rangeName(keys), undecided: true}, selections)
 		}
 	}
-	changed, err := tx.checkOnMoment(ctx, selections)
-	if changed != "" {
-		return tx.conflict(changed, selections)
+	found, err := tx.checkOnMoment(ctx, selections)
+	if found.name != "" {
+		return tx.conflict(found, selections)
 	}
 	return err
 }
@@ -148,11 +158,14 @@ func isSamePosition(position, earlier Token) bool {
 	return true
 }
 
-// scanError turns the loss of a scan's snapshot into a conflict, since its keys have changed too.
+// scanError turns the loss of a scan's snapshot into a conflict. If the history cannot tell whether the rest of
+// the range has changed, that is scanned anew.
 func (tx *Tx) scanError(err error, read *txScan) error {
-	lost := errors.Is(err, ErrChanged) || errors.Is(err, ErrCompacted) || errors.Is(err, ErrSnapshotGone)
-	if lost {
-		conflict := tx.conflict(read.name(), []Keys{read.selected})
+	if errors.Is(err, ErrCompacted) && tx.moment == nil {
+		return errScanRest
+	}
+	if changed := errors.Is(err, ErrChanged); changed || errors.Is(err, ErrCompacted) || errors.Is(err, ErrSnapshotGone) {
+		conflict := tx.conflict(finding{name: read.name(), undecided: !changed}, []Keys{read.selected})
 		conflict.Err = fmt.Errorf("%w; its scan could not continue: %v", conflict.Err, err)
 		return conflict
 	}
@@ -184,29 +197,79 @@ func (tx *Tx) areQuietRanges(ctx context.Context, selections []Keys) (bool, erro
 		}
 		scans = append(scans, scanOf(keys, tx.floor))
 	}
-	changed, err := tx.rounds.findChangedRange(ctx, scans, nil)
-	return changed == "" && err == nil, err
+	found, err := tx.rounds.findChangedRange(ctx, scans, nil)
+	return found.name == "" && err == nil, err
 }
 
-// moveMoment moves to the moment of the newest read, which floor precedes, or returns a conflict.
+// moveMoment moves to the moment of the newest read, which floor precedes, or returns a conflict or errReadAgain.
 func (tx *Tx) moveMoment(ctx context.Context, floor Token, newest []Keys) error {
-	changed, err := tx.rounds.findChanged(ctx, tx.readItems(), tx.scannedRanges())
-	if changed == "" && err == nil {
-		changed, err = tx.findLostLock(ctx)
+	found, err := tx.rounds.findChanged(ctx, tx.itemsToValidate(ctx, newest), tx.scannedRanges())
+	if err == nil {
+		found, err = tx.doubt(ctx, found)
+	}
+	if found.name == "" && err == nil {
+		found.name, err = tx.findLostLock(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if changed != "" {
-		return tx.conflict(changed, newest)
+	if found.name != "" {
+		return tx.conflict(found, newest)
 	}
 	tx.floor, tx.ahead = floor, nil
+	tx.rescans = 0
 	tx.moves++
 	return nil
 }
 
-func (tx *Tx) conflict(changed string, refused []Keys) *Error {
-	tx.changed, tx.refused = changed, refused
+// fewItems are validated by their gets alone.
+const fewItems = 16
+
+// itemsToValidate leaves out the keys that are no newer than the floor, if one check shows that nothing between
+// them has changed either. A run that keeps meeting new keys would otherwise get all earlier ones each time.
+func (tx *Tx) itemsToValidate(ctx context.Context, newest []Keys) []Item {
+	items := tx.readItems()
+	if len(items) <= fewItems || tx.noSpans {
+		return items
+	}
+	var recent []Item
+	var spans []txScan
+	open := make(map[versionRange]int) // the span of each shard that the next key extends
+	for _, item := range items {
+		for ; len(newest) > 0 && newest[0].from < item.Key; newest = newest[1:] {
+			shard, _ := findRange(tx.floor.ranges, slotOf(newest[0].from))
+			delete(open, shard)
+		}
+		shard, known := findRange(tx.floor.ranges, slotOf(item.Key))
+		if !known || item.Version > shard.version {
+			recent = append(recent, item)
+			delete(open, shard)
+			continue
+		}
+		if _, isOpen := open[shard]; !isOpen {
+			open[shard] = len(spans)
+			spans = append(spans, scanOf(Key(item.Key), tx.floor))
+		}
+		span := &spans[open[shard]].keys
+		*span = Range(span.from, item.Key+"\x00").InSlots(shardmap.Arc{From: shard.from, To: shard.to})
+	}
+	// The user may not be allowed to read the keys in between, and one of them may stay locked.
+	ctx, cancel := context.WithTimeout(ctx, tx.silenceTimeout())
+	defer cancel()
+	found, err := tx.rounds.findChangedRange(ctx, spans, nil)
+	tx.noSpans = err != nil
+	if found.name != "" || err != nil {
+		return items
+	}
+	return recent
+}
+
+func (tx *Tx) conflict(found finding, refused []Keys) *Error {
+	tx.changed, tx.refused = found.name, refused
+	what := "has changed"
+	if found.undecided {
+		what = "could not be confirmed"
+	}
 	return &Error{Op: tx.rounds.verb.String(), Kind: ErrConflict, Err: fmt.Errorf(
-		"a key or a range that was read, at %s, has changed; nothing was written, so start the transaction again", quoteKey(changed))}
+		"a key or a range that was read, at %s, %s; nothing was written, so start the transaction again", quoteKey(found.name), what)}
 }

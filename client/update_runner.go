@@ -245,7 +245,7 @@ func (r *runner) explain(err error, advice string) error {
 	case r.conflicts == 0:
 		explained.Err = fmt.Errorf("other calls of this client were updating %s until it was too late to commit; start fewer at once, or allow more time", quoteKey(r.lastChanged))
 	default:
-		explained.Err = fmt.Errorf("%d of the function's runs read keys that then changed, most recently %s", r.conflicts, quoteKey(r.lastChanged))
+		explained.Err = fmt.Errorf("%d of the function's runs had a conflict, most recently at %s", r.conflicts, quoteKey(r.lastChanged))
 	}
 	if advice != "" {
 		explained.Err = fmt.Errorf("%w; %s", explained.Err, advice)

@@ -15,6 +15,8 @@ type txScan struct {
 	selected Keys
 	first    *txScan // the first part of the scan, if this is a later one
 	ahead    bool    // it was fetched before the run
+	shape    scanShape
+	digest   uint64 // of the stored entries in keys, or their number
 }
 
 // Scan reads a range as part of the transaction. If any key is created, changed or deleted in the part
@@ -45,7 +47,11 @@ func (tx *Tx) List(prefix, separator string, opts ...ScanOption) iter.Seq2[Entry
 func (tx *Tx) Count(keys Keys) (n uint64, err error) {
 	err = tx.unlessFailed(func() error {
 		if !slices.ContainsFunc(tx.writes, func(op Op) bool { return keys.contains(op.key) }) {
-			return tx.countStored(keys, &n)
+			err := tx.countStored(keys, &n)
+			for err == errScanRest || err == errReadAgain {
+				err = tx.countStored(keys, &n)
+			}
+			return err
 		}
 		return tx.scan(verbScan, keys, []ScanOption{KeysOnly()}, func(Item, error) bool {
 			n++
@@ -114,8 +120,12 @@ var errScanRest = errors.New("the rest of the range must be scanned again")
 func (tx *Tx) scan(v verb, keys Keys, opts []ScanOption, yield func(Item, error) bool) error {
 	o := &overlay{tx: tx, yield: yield, step: -1}
 	err := o.runPart(v, keys, opts)
-	for err == errScanRest {
-		err = o.runPart(v, keys, append(slices.Clip(opts), StartAfter(o.last)))
+	for err == errScanRest || err == errReadAgain {
+		rest := opts
+		if o.last != "" {
+			rest = append(slices.Clip(opts), StartAfter(o.last))
+		}
+		err = o.runPart(v, keys, rest)
 	}
 	if err == errStop {
 		return nil
@@ -154,13 +164,14 @@ func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 }
 
 // addScan makes a range part of the run's reads. It counts only once its position is set.
-func (tx *Tx) addScan(keys Keys, first *txScan) (*txScan, error) {
+func (tx *Tx) addScan(shape scanShape, first *txScan) (*txScan, error) {
+	keys := shape.keys
 	if !tx.rounds.isUnlimited() {
 		if err := tx.measure(keys); err != nil {
 			return nil, err
 		}
 	}
-	read := &txScan{selected: keys, first: first}
+	read := &txScan{selected: keys, first: first, shape: shape}
 	tx.scans = append(tx.scans, read)
 	if tx.moment != nil {
 		return read, tx.admitOnMoment(tx.ctx, []Keys{keys})
@@ -175,13 +186,13 @@ func (tx *Tx) countStored(keys Keys, n *uint64) error {
 	if err != nil || keys.nothing {
 		return err
 	}
-	read, err := tx.addScan(keys, nil)
+	shape := s.shape()
+	read, err := tx.addScan(shape, nil)
 	if err != nil {
 		return err
 	}
-	shape := s.shape()
 	if ahead := tx.ahead.takeScan(shape); ahead != nil {
-		*n = ahead.count
+		*n, read.digest = ahead.count, ahead.count
 		read.rangeRead, read.ahead = rangeRead{keys, ahead.position}, true
 		tx.steps = append(tx.steps, readStep{scan: &shape, took: ahead.took})
 		tx.aheadGain += ahead.took
@@ -195,7 +206,7 @@ func (tx *Tx) countStored(keys Keys, n *uint64) error {
 	if err != nil {
 		return err
 	}
-	*n = s.given
+	*n, read.digest = s.given, s.given
 	read.rangeRead = rangeRead{keys, s.report.position}
 	tx.steps = append(tx.steps, readStep{scan: &shape, took: s.client.now() - began})
 	return nil

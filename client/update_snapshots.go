@@ -158,7 +158,7 @@ func (tx *Tx) silenceTimeout() time.Duration {
 }
 
 // checkOnMoment checks keys of a run on snapshots, unless that was done before the run.
-func (tx *Tx) checkOnMoment(ctx context.Context, selections []Keys) (changed string, err error) {
+func (tx *Tx) checkOnMoment(ctx context.Context, selections []Keys) (finding, error) {
 	m := tx.moment
 	var unchecked []txScan
 	for _, k := range selections {

@@ -216,7 +216,7 @@ func TestUpdateNeverRunsAgainAfterAnUnknownOutcome(t *testing.T) {
 					return nil
 				}, opts...)
 				if !errors.Is(err, client.ErrInDoubt) || errors.Is(err, client.ErrConflict) || runs != 2 ||
-					!strings.Contains(err.Error(), `most recently "`+x+`"`) {
+					!strings.Contains(err.Error(), `most recently at "`+x+`"`) {
 					t.Errorf("%v after %d runs", err, runs)
 				}
 				s.want("11 1", x, y)
@@ -234,7 +234,7 @@ func TestUpdateSaysThatConflictsUsedUpItsTime(t *testing.T) {
 		}
 		err := s.Client(client.WithTimeout(20*time.Millisecond)).Update(t.Context(), conflicting)
 		if !errors.Is(err, client.ErrTimeout) || !errors.Is(err, client.ErrConflict) || errors.Is(err, client.ErrInDoubt) ||
-			!strings.Contains(err.Error(), `most recently "`+x+`"`) {
+			!strings.Contains(err.Error(), `most recently at "`+x+`"`) {
 			t.Errorf("after the client's timeout: %v", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -37,8 +37,8 @@ var caches = []Mutant{
 		Bug:  "Update commits the writes of a holder that has lost its lock.",
 		Edits: []Edit{{
 			File: "client/update_commit.go",
-			Old:  "tx.commitGuarded(ctx, t, tx.terms.guards)",
-			New:  "tx.commitGuarded(ctx, t, nil)",
+			Old:  "tx.newCommit(prepare), tx.terms.guards)",
+			New:  "tx.newCommit(prepare), nil)",
 		}},
 		Suite: []string{"lock"},
 	},

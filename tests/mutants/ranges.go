@@ -95,7 +95,7 @@ var ranges = []Mutant{
 	{
 		Name:  "moment-moves-past-changed-keys",
 		Bug:   "The moment of a transaction moves although a key that it has read has changed (RG9).",
-		Edits: []Edit{{File: "client/update_reconcile.go", Old: "tx.readItems(), tx.scannedRanges()", New: "nil, tx.scannedRanges()"}},
+		Edits: []Edit{{File: "client/update_reconcile.go", Old: "tx.itemsToValidate(ctx, newest), tx.scannedRanges()", New: "nil, tx.scannedRanges()"}},
 		Suite: []string{"reconciled-reads"},
 	},
 }
