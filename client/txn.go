@@ -204,6 +204,7 @@ type Op struct {
 	key   string
 	value []byte
 	delta int64
+	isSum bool // it is a put that stands for Tx.Add
 	params
 }
 

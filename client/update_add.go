@@ -10,8 +10,9 @@ import (
 // Add adds delta to an integer when the transaction commits, like [Client.Add]. It does not read the
 // key, so transactions that only add to it do not conflict. If the run later gets or scans the key,
 // that is a read. Update returns [ErrNotANumber] or [ErrOverflow] if the addition fails.
+// [WithResult] reports the sum.
 func (tx *Tx) Add(key string, delta int64) {
-	tx.checkWritable()
+	tx.checkRunning()
 	at, again := tx.written[key]
 	if !again || tx.err != nil {
 		tx.write(OpAdd(key, delta))
@@ -23,7 +24,7 @@ func (tx *Tx) Add(key string, delta int64) {
 		return
 	}
 	earlier.value, tx.err = addTo(key, earlier.value, earlier.verb == verbPut, delta)
-	earlier.verb = verbPut
+	earlier.verb, earlier.isSum = verbPut, true
 }
 
 // resolveAdd turns an addition to a key that has since been read into a put.
@@ -31,6 +32,7 @@ func (tx *Tx) resolveAdd(op *Op) error {
 	stored := tx.reads[op.key]
 	value, err := addTo(op.key, stored.Value, stored.Version != 0, op.delta)
 	*op = OpPut(op.key, value, KeepTTL())
+	op.isSum = true
 	return err
 }
 

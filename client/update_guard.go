@@ -31,6 +31,7 @@ var errGuardFailed = errors.New("the guard does not hold, so nothing was written
 // checkGuards is for a run that has nothing to commit.
 func (tx *Tx) checkGuards(ctx context.Context) error {
 	if len(tx.terms.guards) == 0 {
+		tx.terms.setResult(TxnResult{Succeeded: true})
 		return nil
 	}
 	_, err := tx.commitGuarded(ctx, tx.rounds.client.Txn(), tx.terms.guards)
@@ -49,6 +50,7 @@ func (tx *Tx) commitGuarded(ctx context.Context, t *Txn, guards []Compare) (*Com
 	} else if err != nil {
 		return nil, err
 	} else if !one.answer.GetOtherwise() {
+		tx.reportCommit(t, one)
 		return nil, nil
 	}
 	switch {

@@ -16,9 +16,10 @@ import (
 
 // txTerms are the options of a call that apply to its commits.
 type txTerms struct {
-	identity identity
-	guards   []Compare
-	locks    []Compare // the guards of locks, sorted by key
+	identity   identity
+	guards     []Compare
+	locks      []Compare  // the guards of locks, sorted by key
+	resultInto *TxnResult // of WithResult, or nil
 }
 
 // txCall is one call of Update, View or Begin.
@@ -32,9 +33,13 @@ type txCall struct {
 func (call *txCall) init(ctx context.Context, c *Client, v verb, t *trace, opts []WriteOption) error {
 	var asked params
 	for _, opt := range opts {
-		if guard, ok := opt.(guardOption); ok {
-			call.guards = append(call.guards, guard...)
-		} else {
+		switch opt := opt.(type) {
+		case guardOption:
+			call.guards = append(call.guards, opt...)
+		case resultOption:
+			call.resultInto = opt.into
+			call.setResult(TxnResult{})
+		default:
 			opt.write(&asked)
 		}
 	}

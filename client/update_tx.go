@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // Its reads return only values that existed together. A read that would break this returns [ErrConflict], as do
 // all later ones.
 //
-// A Tx is not safe for concurrent use. Its methods panic after the function has returned.
+// A Tx is not safe for concurrent use. Its reads and writes panic after the function has returned.
 type Tx struct {
 	ctx    context.Context
 	rounds *rounds
@@ -175,8 +176,15 @@ func (tx *Tx) Put(key string, value []byte, opts ...WriteOption) {
 // Delete removes a key, if it exists, when the transaction commits.
 func (tx *Tx) Delete(key string) { tx.write(OpDelete(key)) }
 
+// Err returns the error that keeps the transaction from committing, or nil. Put, Delete and Add return no error,
+// so call it after them if you need to know at once. After Commit or Rollback, it returns [ErrTxDone].
+func (tx *Tx) Err() error { return tx.err }
+
 func (tx *Tx) write(op Op) {
-	tx.checkWritable()
+	tx.checkRunning()
+	if tx.ended {
+		tx.reportLateWrite(op.key)
+	}
 	if tx.err != nil {
 		return
 	}
@@ -214,9 +222,12 @@ func (tx *Tx) checkRunning() {
 	}
 }
 
-func (tx *Tx) checkWritable() {
-	tx.checkRunning()
-	if tx.ended {
-		panic("client: a transaction was written to after Commit or Rollback")
+// reportLateWrite uses the default logger if the client's would drop the message, since the caller may never
+// look at Err.
+func (tx *Tx) reportLateWrite(key string) {
+	log := tx.rounds.client.log
+	if !log.Enabled(tx.ctx, slog.LevelError) {
+		log = slog.Default()
 	}
+	log.ErrorContext(tx.ctx, "ignoring a write to a transaction that has already ended", slog.String("key", key))
 }

@@ -11,7 +11,7 @@ import (
 // A write fails with [ErrInvalid]. View accepts [WithSession] and [Explain].
 //
 // If changes end a run, the next one reads from snapshots. Writers may wait while those are
-// opened, but not while the function runs. It can then take up to five minutes.
+// opened, but not while the function runs. It can then take as long as it keeps reading.
 // A View has no limit on its size.
 // If you know the keys beforehand, [Client.Snapshot] needs no function and never repeats anything.
 //
