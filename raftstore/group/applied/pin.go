@@ -35,12 +35,14 @@ const (
 
 // Pin holds the iterators of a long-lived view, so that they are counted and closed in time.
 type Pin struct {
-	Class Class // set before it is opened
+	Class  Class // set before it is opened
+	Source *Pin  // likewise, if it shows the snapshot of a Kept view
 
-	views    *Views
-	replicas []*Replica       // that it shows
-	shard    shardmap.ShardID // for errors; 0 for a view of the node
-	opened   time.Time
+	views      *Views
+	replicas   []*Replica       // that it shows
+	shard      shardmap.ShardID // for errors; 0 for a view of the node
+	opened     time.Time
+	generation uint64 // of the state that it shows
 
 	mu struct {
 		sync.Mutex

@@ -19,12 +19,13 @@ import (
 
 // Views are the long-lived views that are open on a node.
 type Views struct {
-	engine  *storage.Engine
-	logger  *slog.Logger
-	work    atomic.Uint64
-	refused atomic.Uint64
-	max     int
-	begun   chan<- struct{} // told of each that is opened
+	engine     *storage.Engine
+	logger     *slog.Logger
+	work       atomic.Uint64
+	refused    atomic.Uint64
+	generation atomic.Uint64
+	max        int
+	begun      chan<- struct{} // told of each that is opened
 
 	mu struct { // after Pin.mu
 		sync.Mutex
@@ -105,10 +106,31 @@ func (vs *Views) EndDamaged(a *Replica) {
 	}
 }
 
-// EndForPurge closes all open views, in the order of everyClass.
-func (vs *Views) EndForPurge() {
-	vs.EndKept(replica.ErrSnapshotPurged)
-	vs.End("the read view may have purged values; continue with a new one", Limited, Unlimited)
+// NewGeneration returns a number above that of every view that may show an earlier state than the present.
+func (vs *Views) NewGeneration() uint64 { return vs.generation.Add(1) }
+
+// KeepsBefore reports whether a snapshot of an earlier generation is kept.
+func (vs *Views) KeepsBefore(generation uint64) bool {
+	for v := range vs.all(Kept) {
+		if v.generation < generation {
+			return true
+		}
+	}
+	return false
+}
+
+// EndForPurge closes the views of earlier generations, in the order of everyClass.
+func (vs *Views) EndForPurge(generation uint64) {
+	for v := range vs.all(everyClass...) {
+		switch {
+		case v.generation >= generation:
+		case v.Class == Kept:
+			v.end(replica.ErrSnapshotPurged)
+		default:
+			v.end(v.Errorf(kverr.Unavailable, "the read view may have purged values; continue with a new one"))
+		}
+	}
+	vs.engine.State().SettleSnapshots()
 }
 
 // EndKept closes the snapshots that are kept for readers.
@@ -135,6 +157,10 @@ func (vs *Views) admit(v *Pin) error {
 	case v.Class == Limited && len(vs.mu.open[Limited]) >= vs.max:
 		return &kverr.Error{Kind: kverr.Overloaded, RetryAfter: viewsFullRetry,
 			Message: fmt.Sprintf("this node has reached its limit of %d open read views; try again shortly", vs.max)}
+	}
+	v.generation = vs.generation.Load()
+	if v.Source != nil {
+		v.generation = v.Source.generation
 	}
 	vs.mu.open[v.Class][v] = struct{}{}
 	wake.Up(vs.begun)

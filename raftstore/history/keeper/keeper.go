@@ -45,10 +45,10 @@ type Options struct {
 
 // Keeper manages the change history of one node. It is safe for concurrent use.
 type Keeper struct {
-	engine      *storage.Engine
-	opts        Options
-	backfill    *backfill.Filler
-	viewsPurged atomic.Pointer[shardmap.PurgeFloors] // no open view is older than this purge
+	engine    *storage.Engine
+	opts      Options
+	backfill  *backfill.Filler
+	lastPurge atomic.Pointer[reachedPurge]
 	// lastFound says where in Groups to begin the search for a slot, which each status does for all replicas.
 	lastFound [shardmap.Slots + 1]atomic.Int32
 }

@@ -67,7 +67,9 @@ func (k *Keeper) CompletePurge(ctx context.Context) error {
 	if err := k.purgeReplicas(ctx, floors); err != nil {
 		return err
 	}
-	k.purgeViews(floors)
+	if err := k.purgeViews(floors); err != nil {
+		return err
+	}
 	if err := k.engine.History().Purge(ctx); err != nil {
 		return fmt.Errorf("the history files are not deleted yet: %w", err)
 	}
@@ -77,13 +79,28 @@ func (k *Keeper) CompletePurge(ctx context.Context) error {
 	return nil
 }
 
-// purgeViews makes the open scans continue with new views, once for each purge that all replicas have reached.
-func (k *Keeper) purgeViews(floors shardmap.PurgeFloors) {
-	if done := k.viewsPurged.Load(); done != nil && slices.Equal(*done, floors) {
-		return
+// readerGrace is how long a purge waits for kept snapshots, whose readers could not continue without them.
+const readerGrace = 5 * time.Second
+
+// reachedPurge is a purge that all replicas have reached.
+type reachedPurge struct {
+	floors     shardmap.PurgeFloors
+	generation uint64 // of the views that cannot show its values
+	at         time.Time
+}
+
+// purgeViews ends the views that were opened before all replicas had reached a purge (RG6, RG10).
+func (k *Keeper) purgeViews(floors shardmap.PurgeFloors) error {
+	p := k.lastPurge.Load()
+	if p == nil || !slices.Equal(p.floors, floors) {
+		p = &reachedPurge{floors, k.opts.Views.NewGeneration(), time.Now()}
+		k.lastPurge.Store(p)
 	}
-	k.opts.Views.EndForPurge()
-	k.viewsPurged.Store(&floors)
+	if time.Since(p.at) < readerGrace && k.opts.Views.KeepsBefore(p.generation) {
+		return fmt.Errorf("scans and snapshots from before the purge have up to %v to finish", readerGrace)
+	}
+	k.opts.Views.EndForPurge(p.generation)
+	return nil
 }
 
 func (k *Keeper) purgeReplicas(ctx context.Context, floors shardmap.PurgeFloors) (pending error) {

@@ -96,7 +96,7 @@ func (k *kept) View(spec *replica.NodeReadSpec) (replica.NodeView, error) {
 		}
 	}
 	v := &NodeView{engine: k.service.engine, info: info, rows: k.rows}
-	v.pin.Class = applied.Unlimited
+	v.pin.Class, v.pin.Source = applied.Unlimited, &k.pin
 	err = k.service.opts.Views.Open(&v.pin, 0, k.replicas, func(iterators *applied.Iterators) (err error) {
 		v.iterators = iterators
 		iterators.Gaps = k.gaps.NewView() // GP1: the node's own gaps are newer than the snapshot

@@ -128,6 +128,11 @@ func TestRG10_PlannedChangesEndNoReader(t *testing.T) {
 				time.Sleep(2 * time.Second)
 			}
 		},
+		"a purge": func(t *testing.T, c *nodetest.Cluster) {
+			if err := c.PurgeHistory(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		},
 		"a reshard to one shard": func(t *testing.T, c *nodetest.Cluster) {
 			if _, err := c.Reshard(t.Context(), &adminv1.ReshardRequest{Shards: 1}); err != nil {
 				t.Fatal(err)
@@ -221,6 +226,31 @@ func TestRG10_AStopWaitsOnlyBrieflyForFirstPagesAndNeverBeyondItsTime(t *testing
 			}
 		})
 	}
+}
+
+// The view of the second page is newer than the purge, but its snapshot is not.
+func TestRG6_APurgeEndsTheLaterViewsOfAnEarlierSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 1})
+		app := openApplication(t, c)
+		app.fill(10, account, "o"+strings.Repeat("-", 300<<10))
+		_, token, err := app.page(busyDir, client.Limit(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		app.put(account(9), "n")
+		purged := make(chan error)
+		go func() { purged <- c.PurgeHistory(t.Context()) }()
+		time.Sleep(3 * time.Second)
+		n, err := countOld(app.Scan(t.Context(), busyDir, client.At(token)), func(client.Item) {
+			if err := <-purged; err != nil {
+				t.Error(err)
+			}
+		})
+		if n == 0 || n == 10 || err == nil || !strings.Contains(err.Error(), "purge") {
+			t.Errorf("the page has had %d old values: %v", n, err)
+		}
+	})
 }
 
 func TestRG10_ScansLeaveNoSnapshotsBehind(t *testing.T) {

@@ -19,7 +19,7 @@ func TestHF10_ASlowScanContinuesWithoutThePurgedValue(t *testing.T) {
 		}
 		c.put("{a}secret", secret)
 		seen := 0
-		for item, err := range c.kv.Scan(t.Context(), client.All()) {
+		for item, err := range c.kv.Scan(t.Context(), client.All(), client.Piecewise()) {
 			c.must(err)
 			if item.Key == "{a}secret" {
 				t.Fatal("the scan returns the secret")
