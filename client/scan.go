@@ -170,5 +170,8 @@ func (s *scan) runCount() error {
 	case s.bySlot:
 		return s.readShards(nil)
 	}
-	return s.countAll()
+	if err := s.countAll(); err != nil {
+		return err
+	}
+	return s.removeExpired()
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Empty holds if none of the keys exists. An expired key counts until it is removed.
+// Empty holds if none of the keys exists. It waits for the removal of expired keys.
 //
 // A transaction can have 64 of these, and must also name at least one key. Ranges are evaluated only if
 // all other comparisons hold. They require [CrossSlot] unless they share the hash

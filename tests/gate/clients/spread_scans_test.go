@@ -48,8 +48,8 @@ func TestScansOfOneShardAreSpreadOnlyWhileItsLeaderIsBusy(t *testing.T) {
 				c.t.Errorf("%s served %.0f%% of the listings, want a third", s.Name, 100*share)
 			}
 		}
-		if o := c.list(time.Second, "v", client.Consistent()); o.byFollowers > 0 {
-			c.t.Errorf("followers served %d consistent scans", o.byFollowers)
+		if o := c.list(time.Second, "v", client.Piecewise()); o.byFollowers == 0 {
+			c.t.Error("followers served no piecewise scan")
 		}
 
 		before := c.followers[0].Node().Parts().KV.Counters().ScanExamined

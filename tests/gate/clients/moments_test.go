@@ -1,0 +1,325 @@
+package clients
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/node/data/rangecheck"
+	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// repeatMeanwhile calls each function with 0, 1, 2 and so on, until stop is called.
+func repeatMeanwhile(t *testing.T, steps ...func(i int) error) (stop func()) {
+	var running sync.WaitGroup
+	var stopped atomic.Bool
+	for _, step := range steps {
+		running.Go(func() {
+			for i := 0; !stopped.Load(); i++ {
+				if err := step(i); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	return func() {
+		stopped.Store(true)
+		running.Wait()
+	}
+}
+
+// renames returns a step that moves an entry from one name to the next.
+func (a application) renames(prefix string) func(int) error {
+	a.put(prefix+"0", "")
+	return func(i int) error {
+		rename := a.Txn().Then(client.OpDelete(fmt.Sprint(prefix, i)), client.OpPut(fmt.Sprint(prefix, i+1), nil))
+		_, err := rename.Commit(a.t.Context(), client.CrossSlot())
+		return err
+	}
+}
+
+func scannedKeys(items iter.Seq2[client.Item, error]) (keys []string, _ error) {
+	for item, err := range items {
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, item.Key)
+	}
+	return keys, nil
+}
+
+func countChecks(c *nodetest.Cluster, verdict rangecheck.Verdict) (n uint64) {
+	for _, s := range c.Servers {
+		n += s.Node().Parts().KV.RangeChecks().Count(verdict)
+	}
+	return n
+}
+
+func TestRG2_OneShardNeedsNoCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Shards: 1, Latency: time.Millisecond})
+		app, ctx := openApplication(t, c), t.Context()
+		defer repeatMeanwhile(t, app.renames("d/a"), app.renames("d/b"), app.renames("e/"))()
+		for range 20 {
+			if keys, err := scannedKeys(app.Scan(ctx, busyDir)); len(keys) != 2 || err != nil {
+				t.Fatalf("scanned %q: %v", keys, err)
+			}
+			if n, err := app.Count(ctx, client.All(), client.FromFollower()); n != 3 || err != nil {
+				t.Fatalf("counted %d: %v", n, err)
+			}
+			snap, err := app.Snapshot(ctx, busyDir, client.Prefix("e/"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := snap.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := countChecks(c, rangecheck.Unchanged) + countChecks(c, rangecheck.Changed); n > 0 {
+			t.Errorf("the nodes have made %d checks", n)
+		}
+	})
+}
+
+// A put can be applied before a transaction that has not seen it, and that therefore precedes it.
+func TestRG2_OneShardShowsNoPutWithoutAnEarlierTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Shards: 1, Latency: 3 * time.Millisecond})
+		app, ctx, rng := openApplication(t, c), t.Context(), nodetest.Rand(1)
+		app.put("source", "0")
+		app.put("copy", "0")
+		raise := func(i int) error {
+			time.Sleep(time.Duration(20+rng.IntN(30)) * time.Millisecond)
+			_, err := app.Put(ctx, "source", []byte(strconv.Itoa(i+1)))
+			return err
+		}
+		var mu sync.Mutex
+		copied := make(map[uint64]int) // the source that a transaction has read, by the version that it has written
+		duplicate := func(int) error {
+			var report client.ScanReport
+			var read client.Item
+			for item, err := range app.Scan(ctx, client.Key("source"), client.WithReport(&report)) {
+				if read = item; err != nil {
+					return err
+				}
+			}
+			r, err := app.Txn().If(client.Unchanged(client.Key("source"), report.Token())).
+				Then(client.OpPut("copy", read.Value)).Commit(ctx, client.CrossSlot())
+			if r.Succeeded {
+				mu.Lock()
+				copied[r.Results[0].Version], _ = strconv.Atoi(string(read.Value))
+				mu.Unlock()
+			}
+			return err
+		}
+		seen := make(map[uint64]int) // the highest source, by the version of the copy beside it
+		observe := func(int) error {
+			snap, err := app.Snapshot(ctx, client.Key("source"), client.Key("copy"))
+			if err != nil {
+				return err
+			}
+			defer snap.Close()
+			got, err := snap.GetMany(ctx, []string{"source", "copy"})
+			if err != nil {
+				return err
+			}
+			source, err := strconv.Atoi(string(got[0].Item.Value))
+			mu.Lock()
+			defer mu.Unlock()
+			seen[got[1].Item.Version] = max(seen[got[1].Item.Version], source)
+			return err
+		}
+		stop := repeatMeanwhile(t, raise, duplicate, observe)
+		time.Sleep(5 * time.Second)
+		stop()
+		for version, source := range seen {
+			for later, read := range copied {
+				if later > version && read < source {
+					t.Fatalf("a snapshot had the source %d, but not the transaction that had read %d", source, read)
+				}
+			}
+		}
+	})
+}
+
+func TestRG2_SlotOrderShowsOneMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 5, Shards: 6, Latency: time.Millisecond})
+		app, ctx := openApplication(t, c), t.Context()
+		quiet := make([]client.KV, 700) // more than a client sorts itself
+		for i := range quiet {
+			quiet[i].Key = fmt.Sprintf("d/quiet%d", i)
+		}
+		if _, err := app.PutMany(ctx, quiet); err != nil {
+			t.Fatal(err)
+		}
+		defer repeatMeanwhile(t, app.renames("d/a"), app.renames("d/b"))()
+		inSlotOrder := func(a, b string) int {
+			return cmp.Or(cmp.Compare(shardmap.SlotOf([]byte(a)), shardmap.SlotOf([]byte(b))), cmp.Compare(a, b))
+		}
+		for round := range 6 {
+			opts := []client.ScanOption{client.BySlot()}
+			if round%2 == 1 {
+				opts = append(opts, client.Reverse())
+			}
+			var keys []string
+			var report client.ScanReport
+			for last, limit := "", 300*(1+round/2); report.Items == uint64(limit) || last == ""; last = keys[len(keys)-1] {
+				page := append(opts, client.At(report.Token()), client.StartAfter(last), client.Limit(limit), client.WithReport(&report))
+				more, err := scannedKeys(app.Scan(ctx, busyDir, page...))
+				if err != nil {
+					t.Fatal(err)
+				}
+				keys = append(keys, more...)
+			}
+			if round%2 == 1 {
+				slices.Reverse(keys)
+			}
+			if len(keys) != len(quiet)+2 || !slices.IsSortedFunc(keys, inSlotOrder) {
+				t.Fatalf("round %d has %d keys, in order: %t", round, len(keys), slices.IsSortedFunc(keys, inSlotOrder))
+			}
+			if n, err := app.Count(ctx, client.All()); int(n) != len(keys) || err != nil {
+				t.Fatalf("counted %d: %v", n, err)
+			}
+		}
+	})
+}
+
+func TestRG4_KeysBeyondALimitDoNotWait(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.Start(t, nodetest.Options{Nodes: nodes, Shards: 6, Latency: time.Millisecond})
+			app := openApplication(t, c)
+			for i := range 10 {
+				app.put(fmt.Sprintf("d/a%d", i), "")
+			}
+			defer repeatMeanwhile(t, app.renames("d/x"), app.renames("d/y"), app.renames("d/z"))()
+			for range 10 {
+				before := countChecks(c, rangecheck.Changed)
+				keys, err := scannedKeys(app.Scan(t.Context(), busyDir, client.Limit(10)))
+				if len(keys) != 10 || keys[9] != "d/a9" || err != nil {
+					t.Fatalf("scanned %q: %v", keys, err)
+				}
+				if failed := countChecks(c, rangecheck.Changed) - before; failed > 1 { // a node first checks the whole range
+					t.Fatalf("%d checks have failed with %d nodes", failed, nodes)
+				}
+			}
+		})
+	}
+}
+
+func TestEV1_NoReaderSeesAnExpiredKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
+		found := func(_ client.Item, err error) (int, error) {
+			if errors.Is(err, client.ErrNotFound) {
+				return 0, nil
+			}
+			return 1, err
+		}
+		count := func(n uint64, err error) (int, error) { return int(n), err }
+		onSnapshot := func(read func(*client.Snapshot) (int, error)) (int, error) {
+			snap, err := app.Snapshot(ctx, busyDir)
+			if err != nil {
+				return 0, err
+			}
+			defer snap.Close()
+			return read(snap)
+		}
+		for name, read := range map[string]func() (int, error){
+			"count":    func() (int, error) { return count(app.Count(ctx, busyDir)) },
+			"follower": func() (int, error) { return found(app.Get(ctx, "d/a", client.FromFollower())) },
+			"snapshot count": func() (int, error) {
+				return onSnapshot(func(s *client.Snapshot) (int, error) { return count(s.Count(ctx, busyDir)) })
+			},
+			"snapshot get": func() (int, error) {
+				return onSnapshot(func(s *client.Snapshot) (int, error) { return found(s.Get(ctx, "d/a")) })
+			},
+			"update": func() (n int, err error) {
+				err = app.Update(ctx, func(tx *client.Tx) error { n += countIn(tx); tx.Put("k", nil); return nil })
+				return n, err
+			},
+			"empty": func() (int, error) {
+				r, err := app.Txn().If(client.Empty(busyDir)).Then(client.OpPut("k", nil)).Commit(ctx, client.CrossSlot())
+				return r.FailedCompare, err
+			},
+		} {
+			for range 3 { // the removal may come first by chance
+				putExpiring(app, "d/a", 70*time.Millisecond)
+				time.Sleep(71 * time.Millisecond)
+				if n, err := read(); n != 0 || err != nil {
+					t.Errorf("%s has seen %d keys: %v", name, n, err)
+				}
+			}
+		}
+	})
+}
+
+func putExpiring(app application, key string, ttl time.Duration) {
+	app.t.Helper()
+	if _, err := app.Put(app.t.Context(), key, nil, client.WithTTL(ttl)); err != nil {
+		app.t.Fatal(err)
+	}
+}
+
+func TestEV1_NoTransactionCommitsOnAKeyThatAnotherHasSeenExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
+		for name, collect := range map[string]func() error{
+			"scan": func() error {
+				return app.Update(ctx, func(tx *client.Tx) error { countIn(tx); tx.Delete("data"); return nil })
+			},
+			"count": func() error {
+				return app.Update(ctx, func(tx *client.Tx) error { _, err := tx.Count(busyDir); tx.Delete("data"); return err })
+			},
+			"empty": func() error {
+				_, err := app.Txn().If(client.Empty(busyDir)).Then(client.OpDelete("data")).Commit(ctx, client.CrossSlot())
+				return err
+			},
+		} {
+			for range 3 {
+				putExpiring(app, "d/session", 70*time.Millisecond)
+				tx, err := app.Begin(ctx)
+				if err != nil || countIn(tx.Tx) != 1 {
+					t.Fatalf("the session is missing: %v", err)
+				}
+				time.Sleep(71 * time.Millisecond)
+				if err := collect(); err != nil {
+					t.Fatal(err)
+				}
+				tx.Put("data", nil)
+				if err := tx.Commit(); !errors.Is(err, client.ErrConflict) {
+					t.Errorf("after the %s, the commit has returned %v", name, err)
+				}
+			}
+		}
+	})
+}
+
+func TestRG5_AnUpdateFinishesWhereKeysExpireAllTheTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{Latency: 2 * time.Millisecond})), t.Context()
+		var writers sync.WaitGroup
+		for i := range 1500 { // one each millisecond
+			writers.Go(func() { putExpiring(app, fmt.Sprintf("d/%04d", i*7%1500), time.Duration(200+i)*time.Millisecond) })
+		}
+		writers.Wait()
+		time.Sleep(300 * time.Millisecond)
+		var left int
+		err := app.Update(ctx, func(tx *client.Tx) error { left = countIn(tx); tx.Put("k", nil); return nil })
+		if left == 0 || err != nil {
+			t.Errorf("the update has seen %d keys: %v", left, err)
+		}
+	})
+}
