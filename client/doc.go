@@ -29,7 +29,7 @@
 //     of [Client.Update] or [Client.View] reads and writes through. A [Transaction] is a Tx
 //     that you get from [Client.Begin] and commit yourself.
 //   - [At], [AtLeast] and [From] all take a [Token], so the wrong token compiles. At continues
-//     a consistent scan at the same moment, and takes that scan's token. AtLeast makes a read
+//     a scan at the same moment, and takes that scan's token. AtLeast makes a read
 //     at least as recent as a token, usually that of a [Session]. From starts a watch after
 //     the token of a scan or of an earlier watch.
 //   - [WithSession] only records in a session what a call has observed. [InSession] does
@@ -51,30 +51,27 @@
 //   - The condition of a conditional write held at the moment when the write was applied.
 //   - Txn, Batch and Update took effect on all their keys atomically, at one moment during
 //     the call.
-//   - GetAtomic and Snapshot read all their keys at one moment during the call. So did the
-//     last run of View's function, for all keys and ranges that it read.
-//   - Scan and Count read one snapshot of each shard, at the requested consistency level.
-//     After an interruption they resume after the last key, from a newer snapshot. Keys
-//     that did not change are returned exactly once. With [Consistent], all shards are read
-//     at one moment.
+//   - GetMany, Scan, List, Count and Snapshot read all their keys at one moment during the
+//     call, unless they are [Piecewise] or have a weaker level. So does every run of the
+//     function of Update or View.
 //   - DeleteRange deleted every key that it found, each with an independent Delete.
 //
-// GetMany, PutMany and DeleteMany treat each key as an independent call and are not atomic.
+// PutMany and DeleteMany treat each key as an independent call and are not atomic.
 //
 // # Transactions
 //
-// [Client.Update] runs a function that reads and writes any keys as one transaction, and
-// [Client.GetAtomic] reads any keys at one moment. [Client.Txn] and [Client.Batch] send
-// comparisons and operations in one request. Their keys must be in one slot, unless
-// [CrossSlot] is passed to [Txn.Commit]. For ranges, see [Tx.Scan], [Client.View] and [Empty].
+// [Client.Update] runs a function that reads and writes any keys as one transaction.
+// [Client.Txn] and [Client.Batch] send comparisons and operations in one request. Their keys
+// must be in one slot, unless [CrossSlot] is passed to [Txn.Commit]. For ranges, see [Tx.Scan],
+// [Client.View] and [Empty].
 //
 // Update and View run their function again after a conflict. If your code cannot be repeated,
 // use [Client.Begin] for a transaction with Commit and Rollback, or [Client.Snapshot] to only read.
 //
 // Keys share a slot if they have the same hash tag, which is the text between the first {
 // and the next }. A transaction in one slot costs as much as one write. A transaction over
-// several shards locks its keys and uses two-phase commit. Scans, watches and reads that are
-// not linearizable may see one shard's part of it before another's.
+// several shards locks its keys and uses two-phase commit. Watches, and reads that are
+// piecewise or not linearizable, may see one shard's part of it before another's.
 //
 // # Errors
 //
@@ -135,7 +132,7 @@
 // usually in different shards. A prefix with a complete hash tag, such as
 // Prefix("{user17}"), costs one seek in one shard. For any other prefix, [ByKey] asks the
 // fewest nodes that hold all the shards, often just one, and these use an index to return
-// their keys in order. [BySlot] reads one shard after another and is cheaper for many keys.
+// their keys in order. [BySlot] reads the keys as they are stored, and is cheaper for many keys.
 // [Client.List] returns one level of a hierarchy of keys. [WithReport] reports the cost of
 // a scan.
 //

@@ -87,7 +87,7 @@ func setCity(ctx context.Context, c *client.Client, user, city string) error {
 
 func usersByCity(ctx context.Context, c *client.Client, prefix string) ([]string, error) {
 	var users []string
-	for entry, err := range c.Scan(ctx, client.Prefix("{by-city}/"+prefix), client.Consistent()) {
+	for entry, err := range c.Scan(ctx, client.Prefix("{by-city}/"+prefix)) {
 		if err != nil {
 			return nil, err
 		}

@@ -40,7 +40,7 @@ func followJobs(ctx context.Context, c *client.Client, jobs map[string]string,
 		if token.IsZero() {
 			clear(jobs)
 			var report client.ScanReport
-			for item, err := range c.Scan(ctx, keys, client.Consistent(), client.WithReport(&report)) {
+			for item, err := range c.Scan(ctx, keys, client.WithReport(&report)) {
 				if err != nil {
 					return err
 				}

@@ -48,7 +48,7 @@ func CheckRanges(t *kvv1.Txn) error {
 	}
 	home := homeKey(t)
 	if len(home) == 0 {
-		return kverr.New(kverr.Invalid, "a transaction with a range needs at least one key; to only read a range, use a consistent scan")
+		return kverr.New(kverr.Invalid, "a transaction with a range needs at least one key; to only read a range, use a scan")
 	}
 	if t.SharedVersions != nil && !coversAllSlots(t.SharedVersions) {
 		return kverr.New(kverr.Invalid, "the shared versions need one version for each end, and ends in ascending order up to %d", shardmap.Slots)

@@ -33,7 +33,7 @@ func (t *Tree) List(ctx context.Context, dir string, limit int, from *Cursor) (p
 	var report client.ScanReport
 	key := t.prefix + dir
 	// The first page also reads the directory's own key, which shows that it exists.
-	opts := []client.ScanOption{client.Consistent(), client.Limit(1 + limit)}
+	opts := []client.ScanOption{client.Limit(1 + limit)}
 	if from != nil {
 		opts = []client.ScanOption{client.At(from.At), client.StartAfter(key + from.After), client.Limit(limit)}
 	}
