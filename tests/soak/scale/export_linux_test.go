@@ -34,7 +34,9 @@ const (
 // The keys are accounts whose sum stays 0, so an export that mixes two moments has another sum.
 func TestExportOfBusyKeys(t *testing.T) {
 	needed(t, "scale-export")
-	c := harness.New(t, directory(t), today(t, 3, append([]string{"--cache-size", "64MiB"}, manual...)...))
+	cfg := today(t, 3, append([]string{"--cache-size", "64MiB"}, manual...)...)
+	t.Setenv("GOGC", "") // a value that speeds up builds would let the nodes' garbage count as growth
+	c := harness.New(t, directory(t), cfg)
 	for range 2 {
 		for _, shard := range c.DataShards() {
 			c.Must(0, "shard", "split", fmt.Sprint(shard.ID))
