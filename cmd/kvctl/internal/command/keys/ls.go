@@ -2,7 +2,6 @@ package keys
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -69,15 +68,15 @@ have the fields key, is_prefix, count and bytes.
 				return err
 			}
 			var report client.ScanReport
-			if opts = append(opts, client.WithReport(&report)); withBytes {
-				err = lsWithSizes(cmd, env, f, prefix, separator, opts)
-			} else {
-				err = ls(cmd.Context(), env, f, prefix, separator, opts)
+			list := ls
+			if withBytes {
+				list = lsWithSizes
 			}
+			found, err := list(cmd, env, f, prefix, separator, f.withReport(opts, &report))
 			if err != nil {
 				return keyspace.SuggestRestart(err)
 			}
-			if report.Items == 0 {
+			if !found {
 				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to list the top level")
 			}
 			if f.report {
@@ -115,18 +114,18 @@ func (f *scanFlags) checkAfter(prefix, output string) error {
 }
 
 // ls prints the entries of a listing.
-func ls(ctx context.Context, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
-	out := &items{lines: newLines(env.Out, f.Coding), keysOnly: true, formulas: f.formulas}
+func ls(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) (found bool, err error) {
+	ctx, out := cmd.Context(), &items{lines: newLines(env.Out, f.Coding), keysOnly: true, formulas: f.formulas}
 	if out.output == "csv" {
 		if err := out.row(out.Name("key"), "is_prefix", "version", "expires", "ephemeral"); err != nil {
-			return err
+			return false, err
 		}
 	}
 	defer noteCSV(env.Out, out)
-	return f.snapshot.withReader(ctx, env, func(c rangeReader) error {
+	err = f.snapshot.withReader(ctx, env, func(c rangeReader) error {
 		for entry, err := range c.List(ctx, prefix, separator, opts...) {
 			if err == nil {
-				err = out.entry(entry)
+				found, err = true, out.entry(entry)
 			}
 			if err != nil {
 				return out.end(err)
@@ -134,6 +133,7 @@ func ls(ctx context.Context, env *cmdenv.Env, f scanFlags, prefix, separator str
 		}
 		return out.end(nil)
 	})
+	return found, err
 }
 
 func (i *items) entry(e client.Entry) error {

@@ -84,11 +84,12 @@ scan does not include.
 			if err != nil {
 				return err
 			}
-			report, err := scan(cmd.Context(), env, f, keys, opts)
+			var report client.ScanReport
+			found, err := scan(cmd.Context(), env, f, keys, f.withReport(opts, &report))
 			if err != nil {
 				return keyspace.SuggestPartial(cmd.Context(), env, err)
 			}
-			if report.Items == 0 {
+			if !found {
 				keyspace.NotePattern(env.Out, f.Coding, args, "omit PREFIX to select all keys")
 			}
 			if f.report {
@@ -116,18 +117,27 @@ scan does not include.
 	return cmd
 }
 
+// withReport asks for a report only if it is printed. Its token makes the nodes check the keys beyond the
+// limit too, and keep a snapshot of them.
+func (f *scanFlags) withReport(opts []client.ScanOption, report *client.ScanReport) []client.ScanOption {
+	if !f.report {
+		return opts
+	}
+	return append(opts, client.WithReport(report))
+}
+
 // scan prints the keys that are chosen, and their values.
-func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, opts []client.ScanOption) (report client.ScanReport, err error) {
+func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, opts []client.ScanOption) (found bool, err error) {
 	out, err := newItems(env.Out, f.Coding, f.keysOnly)
 	if err != nil {
-		return report, err
+		return false, err
 	}
 	out.formulas = f.formulas
 	err = f.snapshot.withReader(ctx, env, func(c rangeReader) error {
 		from := scannerOf(env, c, f.Strict() || f.position.given())
-		for item, err := range keyspace.ScanItems(ctx, env.Out, from, keys, f.partial, append(opts, client.AnyType(), client.WithReport(&report))...) {
+		for item, err := range keyspace.ScanItems(ctx, env.Out, from, keys, f.partial, append(opts, client.AnyType())...) {
 			if err == nil {
-				err = out.item(item)
+				found, err = true, out.item(item)
 			}
 			if err != nil {
 				return out.end(err)
@@ -136,7 +146,7 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 		return out.end(nil)
 	})
 	noteCSV(env.Out, out)
-	return report, keyspace.SuggestRestart(err)
+	return found, keyspace.SuggestRestart(err)
 }
 
 // scannerOf lets a scan of the current data fall back for older nodes, unless it is strict.

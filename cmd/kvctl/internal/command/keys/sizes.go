@@ -78,20 +78,21 @@ type sizedListing struct {
 	prefix, separator string
 	level             []client.ScanOption
 	sizes             keyspace.Scanner // reads the keys of the entries
+	found             bool
 }
 
-func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) error {
+func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separator string, opts []client.ScanOption) (found bool, _ error) {
 	ctx, out := cmd.Context(), &items{lines: newLines(env.Out, f.Coding), formulas: f.formulas}
 	how, err := f.ReadFlags.Options(cmd)
 	if err == nil && out.output == "csv" {
 		err = out.row(out.Name("key"), "is_prefix", "count", "bytes")
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer noteCSV(env.Out, out)
 	l := sizedListing{out: out, prefix: prefix, separator: separator, level: how.Scan()}
-	return env.WithStream(ctx, func(c *client.Client) error {
+	err = env.WithStream(ctx, func(c *client.Client) error {
 		read := func(from rangeReader) error {
 			l.sizes = from
 			if !f.Strict() {
@@ -104,9 +105,10 @@ func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separ
 		}
 		return out.end(withOwnSnapshot(ctx, c, []client.Keys{client.Prefix(prefix)}, func(s *client.Snapshot) error { return read(s) }))
 	})
+	return l.found, err
 }
 
-func (l sizedListing) print(ctx context.Context, entries iter.Seq2[client.Entry, error]) error {
+func (l *sizedListing) print(ctx context.Context, entries iter.Seq2[client.Entry, error]) error {
 	var page []client.Entry
 	for entry, err := range entries {
 		if page = append(page, entry); err == nil && len(page) == measuredEntries {
@@ -119,10 +121,11 @@ func (l sizedListing) print(ctx context.Context, entries iter.Seq2[client.Entry,
 	return l.printPage(ctx, page)
 }
 
-func (l sizedListing) printPage(ctx context.Context, page []client.Entry) error {
+func (l *sizedListing) printPage(ctx context.Context, page []client.Entry) error {
 	if len(page) == 0 {
 		return nil
 	}
+	l.found = true
 	sizes := make(map[string]*size, len(page))
 	for _, e := range page {
 		sizes[e.Key] = new(size)
@@ -147,7 +150,7 @@ func (l sizedListing) printPage(ctx context.Context, page []client.Entry) error 
 	return err
 }
 
-func (l sizedListing) printEntry(e client.Entry, s size) error {
+func (l *sizedListing) printEntry(e client.Entry, s size) error {
 	count, bytes := strconv.FormatUint(s.keys, 10), strconv.FormatUint(s.bytes, 10)
 	switch l.out.output {
 	case "json", "ndjson":

@@ -47,23 +47,26 @@ func TestRG2_EveryReadOfSeveralKeysShowsOneMoment(t *testing.T) {
 		const oneKey = `p/\w/\d\ttoken\n`
 		for _, read := range []struct {
 			command string
+			code    int
 			want    string
 		}{
-			{"scan p/", oneKey},
-			{"scan p/ --order slot", oneKey},
-			{"get p/ --prefix", oneKey},
-			{"ls p/", `p/\w/\n`},
-			{"ls p/ --bytes", `p/\w/\t1\t10\n`},
-			{"count p/", `1\n`},
-			{"count p/ --bytes", `1\t10\n`},
-			{"export", `{.*}\n`},
-			{"watch p/ --prefix --initial --limit 1", `reset\nitem\t` + oneKey + `synced\n`},
-			{"watch p/a/ p/b/ --prefix --initial --limit 1", `reset\nitem\t` + oneKey + `synced\n`},
+			{"scan p/", exit.OK, oneKey},
+			{"scan p/ --order slot", exit.OK, oneKey},
+			{"get p/ --prefix", exit.OK, oneKey},
+			{"get " + strings.Join(names, " "), exit.NotFound, oneKey},
+			{"ttl " + strings.Join(names, " "), exit.NotFound, `p/\w/\d\tnone\n`},
+			{"ls p/", exit.OK, `p/\w/\n`},
+			{"ls p/ --bytes", exit.OK, `p/\w/\t1\t10\n`},
+			{"count p/", exit.OK, `1\n`},
+			{"count p/ --bytes", exit.OK, `1\t10\n`},
+			{"export", exit.OK, `{.*}\n`},
+			{"watch p/ --prefix --initial --limit 1", exit.OK, `reset\nitem\t` + oneKey + `synced\n`},
+			{"watch p/a/ p/b/ --prefix --initial --limit 1", exit.OK, `reset\nitem\t` + oneKey + `synced\n`},
 		} {
 			want := regexp.MustCompile(`\A` + read.want + `\z`)
 			for round := range 12 {
 				time.Sleep(time.Duration(round) * time.Millisecond) // to meet another phase of the writer
-				if got := s.kvctl(strings.Fields(read.command)...); !want.MatchString(got) {
+				if got := s.run(t.Context(), read.code, "", strings.Fields(read.command)...); !want.MatchString(got) {
 					t.Errorf("%s printed %q", read.command, got)
 					break
 				}
@@ -145,6 +148,21 @@ func TestAWatchOfSeveralPrefixesContinuesFromTheMomentOfItsItems(t *testing.T) {
 		s.kvctl("put", "{foo}last", "new")
 		if stdout, _ := finish(exit.OK); !strings.HasSuffix(stdout, "item\t{foo}last\told\nsynced\nput\t{foo}last\tnew\n") {
 			t.Errorf("the watch ends with %q", stdout[len(stdout)-80:])
+		}
+	})
+}
+
+func TestOnlyAPageWithAReportKeepsASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := siteOf(t, nodetest.Options{Nodes: 1, Shards: 2, Configure: nodetest.WithAdmin})
+		s.load(exit.OK, numberedRecords(3))
+		for kept, commands := range [][]string{{"scan --limit 1", "ls --limit 1"}, {"scan --limit 1 --report"}} {
+			for _, command := range commands {
+				s.kvctl(strings.Fields(command)...)
+				if series, _ := s.cluster.Scrape(t, 0); int(series["ringfort_kept_snapshots"]) != kept {
+					t.Errorf("after %s, the node keeps %v snapshots", command, series["ringfort_kept_snapshots"])
+				}
+			}
 		}
 	})
 }
