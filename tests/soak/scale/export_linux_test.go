@@ -52,7 +52,8 @@ func TestExportOfBusyKeys(t *testing.T) {
 	for _, pid := range pids {
 		before = append(before, residentBytes(pid))
 	}
-	file, began, earlier := filepath.Join(t.TempDir(), "accounts.ndjson"), time.Now(), transfers.Load()
+	file := filepath.Join(t.TempDir(), "accounts.ndjson")
+	began, earlier := time.Now(), transfers.Load()
 	export := c.Begin("export", "--file", file, "--timeout", fmt.Sprint(callTimeout))
 	if export.Cmd.Process == nil {
 		t.Fatal(export.Wait())
@@ -109,7 +110,8 @@ func startTransfers(t *testing.T, kv *client.Client) *atomic.Int64 {
 	for seed := range uint64(tellers) {
 		running.Go(func() {
 			for random := rand.New(rand.NewPCG(seed, 0)); ; done.Add(1) {
-				from, to, amount := dataKey(random.IntN(*exportedKeys)), dataKey(random.IntN(*exportedKeys)), 1+random.Int64N(1000)
+				from, to := dataKey(random.IntN(*exportedKeys)), dataKey(random.IntN(*exportedKeys))
+				amount := 1 + random.Int64N(1000)
 				_, err := kv.Txn().Then(client.OpAdd(from, -amount), client.OpAdd(to, amount)).Commit(t.Context(), client.CrossSlot())
 				if t.Context().Err() != nil {
 					return
