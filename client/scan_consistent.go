@@ -163,7 +163,7 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 		s.report.position.kept = nil // At would read them beyond the keys that were checked
 	case err == errStop && !s.count: // a page can follow
 	case s.at.IsZero():
-		s.client.releaseSnapshots(s.ctx, trial.kept)
+		s.client.releaseSnapshots(trial.kept)
 		s.report.position.kept, s.report.position.plain = nil, true
 	case err == nil && !s.count:
 		s.client.spareSnapshots(s.ctx, s.at.kept)

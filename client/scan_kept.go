@@ -46,7 +46,7 @@ func (c *Client) keeperOf(k keptSnapshot) *conn {
 }
 
 // releaseSnapshots follows a scan that leaves no later page. It does not wait.
-func (c *Client) releaseSnapshots(_ context.Context, kept []keptSnapshot) {
+func (c *Client) releaseSnapshots(kept []keptSnapshot) {
 	c.noteUses(kept, snapshotUse{release: true})
 }
 

@@ -69,6 +69,18 @@ var ranges = []Mutant{
 		Suite: []string{"range-client"},
 	},
 	{
+		Name:  "excise-empties-snapshots",
+		Bug:   "A snapshot silently lacks the keys of a replica that has moved away (RG10).",
+		Edits: []Edit{{File: "raftstore/views/scans/kept.go", Old: "return readsSpan(slots, from, to)", New: "return false"}},
+		Suite: []string{"lasting-snapshots"},
+	},
+	{
+		Name:  "purge-spares-later-views",
+		Bug:   "A view of an earlier snapshot shows values after their purge (RG6).",
+		Edits: []Edit{{File: "raftstore/views/scans/kept.go", Old: "applied.Unlimited, &k.pin", New: "applied.Unlimited, nil"}},
+		Suite: []string{"range-snapshots"},
+	},
+	{
 		Name:  "kept-loss-is-unnoticed",
 		Bug:   "A page from the current data passes for one of the snapshot (RG6).",
 		Edits: []Edit{{File: "client/scan_kept.go", Old: "known = id != 0 && id == src.snapshot", New: "known = src.snapshot != 0"}},

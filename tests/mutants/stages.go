@@ -115,6 +115,7 @@ var stages = []Stage{
 	{Name: "range-client", Package: "./client", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
 	{Name: "range-access", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG[134]"}, Limit: 5 * time.Minute},
 	{Name: "range-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG6"}, Limit: 5 * time.Minute},
+	{Name: "lasting-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG10_(Planned|ASnapshot|AScan|AStop)"}, Limit: 5 * time.Minute},
 	// The views of a scan are far apart only if the slow node is not the first that the client asks.
 	{Name: "several-views", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG8_RG9", "-test.count=12"}, Limit: 5 * time.Minute},
 	{Name: "snapshot-reads", Package: "./client", Args: []string{"-run=^TestRG8|DamagedSnapshotToken"}, Limit: 2 * time.Minute},

@@ -239,7 +239,7 @@ func TestRG6_APurgeEndsTheLaterViewsOfAnEarlierSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		app.put(account(9), "n")
-		purged := make(chan error)
+		purged := make(chan error, 1)
 		go func() { purged <- c.PurgeHistory(t.Context()) }()
 		time.Sleep(3 * time.Second)
 		n, err := countOld(app.Scan(t.Context(), busyDir, client.At(token)), func(client.Item) {
