@@ -111,7 +111,7 @@ func (r *rounds) settleResults(ctx context.Context, calls []call, results []GetR
 		case c.err != nil:
 			continue
 		case err != nil:
-			c.err = err
+			c.err = errorOfKey(err, key)
 		case item.Collection != nil && c.needsValues():
 			c.err = &Error{Op: r.verb.String(), Key: key, Kind: ErrWrongType, Err: errors.New("the key holds a " + item.Collection.Type)}
 		default:
@@ -124,4 +124,15 @@ func (r *rounds) settleResults(ctx context.Context, calls []call, results []GetR
 		}
 		results[i] = GetResult{Err: c.err}
 	}
+}
+
+// errorOfKey makes the error of a whole round that of one of its keys.
+func errorOfKey(err error, key string) error {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
+	}
+	own := *e
+	own.Op, own.Key = verbGet.String(), key
+	return &own
 }

@@ -87,21 +87,38 @@ func (t *shardBatch) add(index int, op *kvv1.Operation, estimate int, deadline t
 func (t *shardBatch) classify(reads []int32, in requestBatch) {
 	t.classes = t.classes[:0]
 	locks := t.group.Locks()
-	isLocked := func(op *kvv1.Operation) bool { return !in.ordered && locks.Busy() && len(locks.Writers(op.Key)) > 0 }
-	var lockedSets map[uint64]bool // gets that must be read together wait together
-	for i := 0; i < len(reads) && locks.Busy(); i++ {
-		if op := in.ops[reads[i]]; op.Together != 0 && isLocked(op) {
-			if lockedSets == nil {
-				lockedSets = make(map[uint64]bool)
-			}
-			lockedSets[op.Together] = true
-		}
-	}
+	waiting := t.setsThatWait(reads, in)
 	for _, index := range reads {
 		op := in.ops[index]
-		c := t.classOf(op, in, lockedSets[op.Together] || op.Together == 0 && isLocked(op))
+		c := t.classOf(op, in, waiting[op.Together] || !in.ordered && locks.Busy() && len(locks.Writers(op.Key)) > 0)
 		c.ops = append(c.ops, index)
 	}
+}
+
+// A lock that is stuck must fail only the gets of its own keys. Others wait for it only while it may still be
+// an ordinary one, and if their client has the time for another attempt.
+const (
+	ordinaryLockAge    = 250 * time.Millisecond
+	minTimeToWaitAsOne = 3 * time.Second
+)
+
+// setsThatWait returns the sets of gets that should be read together, and wait as one for a locked key.
+func (t *shardBatch) setsThatWait(reads []int32, in requestBatch) map[uint64]bool {
+	locks := t.group.Locks()
+	if !locks.Busy() {
+		return nil
+	}
+	sets := make(map[uint64]bool)
+	for _, index := range reads {
+		op := in.ops[index]
+		if op.Together != 0 && in.deadline(op).Sub(in.arrived) >= minTimeToWaitAsOne && len(locks.Writers(op.Key)) > 0 {
+			sets[op.Together] = true
+		}
+	}
+	if len(sets) > 0 && len(locks.OlderThan(ordinaryLockAge)) > 0 {
+		return nil
+	}
+	return sets
 }
 
 // classOf is the class that a read joins. One that asks for less than its class is

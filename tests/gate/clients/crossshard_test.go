@@ -76,6 +76,22 @@ func TestATransactionRevokesCacheLeasesAndKeepsNewOnesWaiting(t *testing.T) {
 	})
 }
 
+func TestAStuckLockFailsOnlyItsOwnKeyOfAGetMany(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 2})
+		locked := leasedKeyIn(true)
+		free := fmt.Sprintf("{%s}free", locked)
+		u := newLeaseUser(t, c)
+		u.write(free, "before")
+		defer commitLate(t, c, "txn", 4*time.Second)()
+		ctx, cancel := context.WithTimeout(t.Context(), 3200*time.Millisecond) // long enough to wait together at first
+		defer cancel()
+		if got, _ := u.GetMany(ctx, []string{locked, free}); string(got[1].Item.Value) != "before" {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
 func TestALockDelaysOnlyTheOperationsOnItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 2})

@@ -215,6 +215,7 @@ func TestRG6_AViewNeedsOnlyTheShardsThatItReads(t *testing.T) {
 			_, _ = tx.Get(pointer) // View reports any error but ErrNotFound
 			if runs++; runs <= conflicts {
 				app.put(pointer, fmt.Sprint(runs))
+				app.put(c.KeyOf(shardmap.ShardID(2+runs)), "")
 			}
 			_, _ = tx.Get(c.KeyOf(shardmap.ShardID(2 + min(runs, conflicts))))
 			return nil
@@ -245,6 +246,7 @@ func TestRG6_AViewOpensSnapshotsAgainAfterAFailure(t *testing.T) {
 				runs++
 				_, _ = tx.Get(c.KeyOf(2)) // View reports any error but ErrNotFound
 				app.put(c.KeyOf(2), fmt.Sprint(runs))
+				app.put(c.KeyOf(shardmap.ShardID(3+runs%5)), "")
 				time.Sleep(2 * time.Second)
 				_, _ = tx.Get(c.KeyOf(shardmap.ShardID(3 + runs%5)))
 				return nil

@@ -212,3 +212,35 @@ func TestRG8_RG9_ViewsOfSeveralNodesShowOneMoment(t *testing.T) {
 		}
 	})
 }
+
+func TestRG9_AGetManyOfOneShardTakesOneRoundBesideTransfers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Shards: 1, Latency: 500 * time.Microsecond, WrapDisk: nodetest.BenchmarkDisk})
+		writer, reader := openApplication(t, c), openApplication(t, c)
+		reader.put("unrelated", "") // it finds the leader
+		ctx, stop := context.WithCancel(t.Context())
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		defer stop()
+		for range 4 {
+			writers.Go(func() {
+				for ctx.Err() == nil {
+					_, _ = writer.Txn().Then(client.OpAdd("a", 1), client.OpAdd("b", 1)).Commit(ctx, client.CrossSlot())
+				}
+			})
+		}
+		const calls = 50
+		before := reader.Stats().Operations
+		var last []client.GetResult
+		for range calls {
+			var err error
+			last, err = reader.GetMany(ctx, []string{"a", "b", "absent"})
+			if err != nil || string(last[0].Item.Value) != string(last[1].Item.Value) {
+				t.Fatalf("got %+v: %v", last, err)
+			}
+		}
+		if sent := reader.Stats().Operations - before; sent != 3*calls || last[0].Err != nil {
+			t.Errorf("%d calls have sent %d gets, and the last has got %+v", calls, sent, last)
+		}
+	})
+}

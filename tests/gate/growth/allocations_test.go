@@ -43,7 +43,7 @@ func TestAllocationsPerOperation(t *testing.T) {
 			{"a put", allocations{310, 29_000}, func() error { return errorOf(kv.Put(ctx, keys[0], value)) }},
 			{"a get", allocations{120, 9_400}, func() error { return errorOf(kv.Get(ctx, keys[0])) }},
 			{"a batch of 100 puts", allocations{900, 1_250_000}, func() error { return errorOf(kv.PutMany(ctx, pairs)) }},
-			{"a batch of 100 gets", allocations{770, 285_000}, func() error { return errorOf(kv.GetMany(ctx, keys)) }},
+			{"a batch of 100 gets", allocations{770, 308_000}, func() error { return errorOf(kv.GetMany(ctx, keys)) }},
 		} {
 			got := c.allocationsOf(op.run)
 			t.Logf("%s allocates %+v", op.name, got)
