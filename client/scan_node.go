@@ -120,7 +120,8 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		req.ExpiredByUs = cmp.Or(s.expiredBy, s.position.expiredBy)
 	}
 	if s.bySlot {
-		req.BySlot, req.Elements, req.Summing = true, s.elements, s.sums
+		req.BySlot = true
+		req.Elements, req.Summing = s.elements, s.sums
 	}
 	src.askToKeep(req)
 	if !src.oneBatch && !s.count && req.Summing == nil {

@@ -105,7 +105,8 @@ func (o *opening) open(ctx context.Context) (*scan, error) {
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	defer s.cancel()
 	s.scanConfig = scanConfig{report: new(ScanReport), forCheck: true, limit: 1, keep: kvv1.Keep_KEEP_ALL_KEYS}
-	s.keysOnly, s.session, s.expiredBy = true, o.session, o.since.expiryTime()
+	s.keysOnly, s.session = true, o.session
+	s.expiredBy = o.since.expiryTime()
 	if len(o.ranges) == 1 && !o.window && o.since.IsZero() && len(o.slots) == 1 {
 		s.keys, s.checkAtNode = s.keys.InSlots(o.slots[0]), true
 	}
