@@ -10,32 +10,24 @@ import (
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/auth/access"
-	"github.com/ringfort/ringfort/node/data/rangecheck"
-	"github.com/ringfort/ringfort/node/limits/userlimit"
-	"github.com/ringfort/ringfort/raftstore/state/kvop"
-	"github.com/ringfort/ringfort/raftstore/txn/locks"
+	"github.com/ringfort/ringfort/node/data/kvserver"
 )
 
 // This file checks and holds ranges that the caller has just read, so it authorizes nothing again.
+
+// MaxHold is the longest life of a hold.
+const MaxHold = kvserver.MaxHold
 
 var checkBackoff = backoff.Policy{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}
 
 // Unchanged reports whether all ranges are known to be as they were at their versions.
 func (e *Executor) Unchanged(ctx context.Context, ranges []*kvv1.KeyRange) (bool, error) {
-	check := rangecheck.Request{LockWait: locks.MaxWait}
-	for _, r := range ranges {
-		if err := kvop.CheckRange(r, true); err != nil {
-			return false, err
-		}
-		check.Conditions = append(check.Conditions, rangecheck.ConditionOf(&kvv1.Compare{Range: r}))
-	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	for failures := 1; ; failures++ {
-		result, err := e.opts.Local.RangeChecks().Check(ctx, check)
-		access.From(ctx).Usage.Charge(userlimit.Cost{Bytes: result.HistoryBytes})
+		unchanged, err := e.opts.Local.Unchanged(ctx, ranges)
 		if err == nil || kverr.KindOf(err) == kverr.Invalid || clock.Sleep(ctx, checkBackoff.Pause(failures)) != nil {
-			return result.Verdict == rangecheck.Unchanged, err
+			return unchanged, err
 		}
 	}
 }
@@ -50,7 +42,7 @@ func (e *Executor) Hold(ctx context.Context, req *kvv1.HoldRequest) (release fun
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer answer()
-		_ = e.opts.Local.RangeChecks().Hold(ctx, req, func() error {
+		_ = e.opts.Local.HoldRanges(ctx, req, func() error {
 			answer()
 			return nil
 		})

@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/node/data/executor/removals"
 	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/data/leadersearch"
-	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -26,7 +25,8 @@ type Local interface {
 	Leaders() *leadersearch.Tracker
 	Limits() kvserver.Limits
 	Memory() *clientmem.Pool
-	RangeChecks() *rangecheck.Checker
+	Unchanged(context.Context, []*kvv1.KeyRange) (bool, error)
+	HoldRanges(ctx context.Context, req *kvv1.HoldRequest, granted func() error) error
 	NoteRefusedScan(error) error
 	NoteRefusedWatch(error) error
 }

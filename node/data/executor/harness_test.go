@@ -24,7 +24,6 @@ import (
 	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/data/leadersearch"
-	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -122,7 +121,6 @@ func (w *world) Leaders() *leadersearch.Tracker     { return w.leaders }
 func (w *world) Limits() kvserver.Limits            { return kvserver.Limits{MaxValueBytes: 1 << 20} }
 
 func (w *world) Memory() *clientmem.Pool          { return w.memory }
-func (w *world) RangeChecks() *rangecheck.Checker { return nil }
 func (w *world) NoteRefusedScan(err error) error  { w.refusedScan = err; return err }
 func (w *world) NoteRefusedWatch(err error) error { return err }
 
@@ -210,3 +208,7 @@ func (w *world) wantAttempts(want string) {
 		w.t.Errorf("the attempts are %.200s, want [%s]", got, want)
 	}
 }
+
+func (w *world) Unchanged(context.Context, []*kvv1.KeyRange) (bool, error) { return true, nil }
+
+func (w *world) HoldRanges(context.Context, *kvv1.HoldRequest, func() error) error { return nil }

@@ -156,7 +156,7 @@ func TestRG4_ShortReadsTakeAnEighthOfTheTime(t *testing.T) {
 			if h, err := table.Place(r); err == nil {
 				time.AfterFunc(length, h.Release)
 			}
-			wait := writeFor(&table, 0, "a", 0) // it takes no time, and so regains no patience
+			wait := writeFor(&table, 0, "a", 0) // it takes no time, and so regains no credit
 			waited += wait
 			time.Sleep(length - wait)
 		})

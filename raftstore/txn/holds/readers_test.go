@@ -74,7 +74,8 @@ func TestRG4_AReaderThatAimsAtEveryWriteLeavesHalfOfTheTime(t *testing.T) {
 // At any time, the writer of some range is waiting.
 func TestRG5_GreedyReadersOfDisjointRangesAreIndependent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const ranges, length, total = 24, 6 * time.Millisecond, 2 * time.Second
+		const ranges = 24
+		const length, total = 6 * time.Millisecond, 2 * time.Second
 		var table Table
 		reads, waited := make([]int, ranges), make([]time.Duration, ranges)
 		inLoops(2*ranges, total, func(caller int) {

@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the readers of a range hold it together, and then leave it to the writers (RG5). That
-// keeps them within the patience of those writers, so they need nothing from the budgets.
+// keeps them within the credit of those writers, so they need nothing from the budgets.
 //
 // Every node gets every hold, so the node that a reader has asked can decide alone. The others do not
 // refuse a hold that comes too early, since their clocks for the same rest differ by the network's delay.

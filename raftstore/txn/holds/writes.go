@@ -35,26 +35,26 @@ func (t *Table) TryEnter(w *Write, ops []state.Op) bool {
 
 // Await enters a write when no hold covers it, but at the latest after limit or MaxHold.
 func (t *Table) Await(w *Write, ops []state.Op, limit time.Duration) (waited time.Duration) {
-	h, patience := t.enterOrDelay(w, ops, 0)
+	h, credit := t.enterOrDelay(w, ops, 0)
 	if h == nil {
 		return 0
 	}
 	began, late := time.Now(), time.After(min(limit, MaxHold))
 	for h != nil {
-		var impatient <-chan time.Time
-		if patience > 0 {
-			impatient = time.After(patience)
+		var outOfCredit <-chan time.Time
+		if credit > 0 {
+			outOfCredit = time.After(credit)
 		}
 		since := time.Now()
 		select {
 		case <-h.ended:
-		case <-impatient:
+		case <-outOfCredit:
 		case <-late:
-			t.enterLate(w, ops, min(time.Since(since), patience))
+			t.enterLate(w, ops, min(time.Since(since), credit))
 			h = nil
 			continue
 		}
-		h, patience = t.enterOrDelay(w, ops, min(time.Since(since), patience))
+		h, credit = t.enterOrDelay(w, ops, min(time.Since(since), credit))
 	}
 	waited = time.Since(began)
 	t.delay.Add(int64(len(ops)) * int64(waited))
@@ -62,8 +62,8 @@ func (t *Table) Await(w *Write, ops []state.Op, limit time.Duration) (waited tim
 }
 
 // enterOrDelay enters a write, or returns a hold to wait for. That is charged for the wait from now on,
-// unless the write has patience left. spent is how much of its patience it has used since the last call.
-func (t *Table) enterOrDelay(w *Write, ops []state.Op, spent time.Duration) (h *Hold, patience time.Duration) {
+// unless the write has credit left. spent is how much of its credit it has used since the last call.
+func (t *Table) enterOrDelay(w *Write, ops []state.Op, spent time.Duration) (h *Hold, credit time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	account := t.waits.of(w, ops)
@@ -72,8 +72,8 @@ func (t *Table) enterOrDelay(w *Write, ops []state.Op, spent time.Duration) (h *
 	switch {
 	case h == nil:
 		t.link(w, ops)
-	case h.id == 0 && account.patience() > 0:
-		return h, account.patience()
+	case h.id == 0 && account.credit() > 0:
+		return h, account.credit()
 	case h.id != 0 && w.Optimistic && h.owner == w.Owner: // they take turns
 	default:
 		h.charge()

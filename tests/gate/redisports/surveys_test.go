@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringfort/ringfort/node/data/rangecheck"
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/node/ports/resp"
 )
@@ -130,7 +130,8 @@ func TestRP8_SurveysShowOneMoment(t *testing.T) {
 // The node leads shards that are not adjacent, and a key moves between the first and the last of them.
 func TestRP8_TheClusterPortShowsItsSlotsAtOneMoment(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 3, Latency: 500 * time.Microsecond}, func(t *testing.T, c *cluster) {
-		const low, middle, high = "b", "c", "a"
+		const low, high = "b", "a"
+		const middle = "c"
 		c.lead(low, 0)
 		c.lead(middle, 1)
 		c.lead(high, 0)
@@ -193,7 +194,7 @@ func TestScanAndInfoDelayNoWriter(t *testing.T) {
 		stopSecond()
 		for _, server := range c.Servers {
 			checks := server.Node().Parts().KV.RangeChecks()
-			if n := checks.Count(rangecheck.Unchanged) + checks.Count(rangecheck.Changed); n > 0 {
+			if n := checks.Count(kvv1.CheckVerdict_CHECK_VERDICT_UNCHANGED) + checks.Count(kvv1.CheckVerdict_CHECK_VERDICT_CHANGED); n > 0 {
 				t.Errorf("%s has made %d checks, of which those that fail lead to holds", server.Name, n)
 			}
 		}

@@ -7,9 +7,9 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/node/ports/resp/command"
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
-	"github.com/ringfort/ringfort/raftstore/txn/holds"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -54,7 +54,7 @@ func (g *group) confirmSurveys(view *command.View) (again bool) {
 // it is all that can help a run which outlasts a hold.
 func (g *group) holdRanges(view *command.View) bool {
 	g.hold.release()
-	if len(view.Surveyed()) == 0 || g.alone.runs < runsBeforeHold || g.computed >= holds.MaxHold || g.isLate() {
+	if len(view.Surveyed()) == 0 || g.alone.runs < runsBeforeHold || g.computed >= executor.MaxHold || g.isLate() {
 		return false
 	}
 	g.release() // the hold would wait for the writes that wait for the reservation

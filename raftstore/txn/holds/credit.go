@@ -9,16 +9,16 @@ import (
 // This file decides when the wait for a reader begins to count against the budgets (RG4).
 //
 // The budgets count all ranges together, so readers of unrelated ranges would exhaust them although each
-// writer waits little. A client's writes therefore have some patience, which they regain while they run.
+// writer waits little. A client's writes therefore have some credit for waits, which they regain while they run.
 // Only running writes restore it, never passing time, so a client that writes through many nodes has no
-// more patience than one that uses a single node, apart from the first wait on each.
+// more credit than one that uses a single node, apart from the first wait on each.
 //
 // A reader whose holds are usually short gets one even if the budgets are exhausted, but that ends as soon
-// as a write has run out of patience.
+// as a write has run out of credit.
 
 const (
-	// maxPatience is how long a write waits for readers before their holds are charged.
-	maxPatience = maxShortHold
+	// maxCredit is how long a write waits for readers before their holds are charged.
+	maxCredit = maxShortHold
 	// runPerWait is how many times longer than a wait the client's writes must run to make up for it.
 	runPerWait = 2
 )
@@ -37,7 +37,7 @@ func (all *waitAccounts) of(w *Write, ops []state.Op) *waitAccount {
 	return &all[hash%uint64(len(all))]
 }
 
-func (a *waitAccount) patience() time.Duration { return maxPatience - a.waited }
+func (a *waitAccount) credit() time.Duration { return maxCredit - a.waited }
 
 func (a *waitAccount) spend(wait time.Duration) { a.waited += wait }
 
