@@ -39,7 +39,8 @@ func (c *Client) GetMany(ctx context.Context, keys []string, opts ...ReadOption)
 		d.run(ctx)
 		results = make([]GetResult, len(keys))
 		for i := range calls {
-			if results[i].Err = calls[i].err; calls[i].err == nil {
+			results[i].Err = calls[i].err
+			if calls[i].err == nil {
 				results[i].Item, results[i].Err = calls[i].item(keys[i])
 			}
 		}

@@ -158,8 +158,8 @@ func (r *rounds) readLocked(ctx context.Context, known []Item) ([]Item, error) {
 			items[i].Served.ShardVersion = versionOfSlot(one.answer, slotOf(got.Key))
 		}
 		if got.Found {
-			items[i].Value, items[i].Version, items[i].Expires = got.Value, got.Version, got.Expires
-			items[i].Ephemeral = got.Ephemeral
+			items[i].Value, items[i].Version = got.Value, got.Version
+			items[i].Expires, items[i].Ephemeral = got.Expires, got.Ephemeral
 			items[i].describe(one.answer.GetLeaves()[i].GetCollection())
 		}
 	}

@@ -159,7 +159,7 @@ func isSamePosition(position, earlier Token) bool {
 }
 
 // scanError turns the loss of a scan's snapshot into a conflict. If the history cannot tell whether the rest of
-// the range has changed, that is scanned anew.
+// the range has changed, that is scanned again.
 func (tx *Tx) scanError(err error, read *txScan) error {
 	if errors.Is(err, ErrCompacted) && tx.moment == nil {
 		return errScanRest
