@@ -109,11 +109,15 @@
 //
 // # Readers
 //
-// These scenarios (readers.go) have no plan. Every kind of consistent reader runs beside transfers that
-// create and delete keys, while one node at a time is paused for up to five seconds. The seed modulo 3
-// adds nothing, splits, or splits and merges. Whatever a reader has been given, also in a run that
-// fails later, must have been true at one time during its call (ledgers.go). Only a merge may end a
-// snapshot, and only another writer or a merge may cause a conflict.
+// These scenarios (readers.go) have no plan. Every reader of several keys runs without options, on every
+// port (ledgerreaders.go), beside transfers, renames, plain puts and expirations (ledgerwriters.go). One
+// node at a time is paused for up to five seconds, and all are restarted in turn (readerfaults.go). The
+// seed modulo 6 selects the nodes and shards, and whether there are splits and merges, moves or crashes.
+//
+// Whatever a reader has been given, also in a run that fails later, must have been true at one time
+// during its call (ledgers.go). No call may fail unless a node crashes, except that another writer may
+// cause a conflict of Begin. A request to the HTTP port, a Redis port or the Keyspace service is repeated
+// on another node only if its own node has been stopped or paused.
 //
 // # Leases
 //

@@ -12,8 +12,13 @@ import (
 	"github.com/ringfort/ringfort/client"
 )
 
-// soleWriter is a transaction whose keys nobody else writes.
-const soleWriter = "Begin of a sole writer"
+// The names of the reads that writers make.
+const (
+	// soleWriter is a transaction whose keys nobody else writes.
+	soleWriter      = "Begin of a sole writer"
+	expiredSnapshot = "Snapshot of an expired key"
+	expiredGet      = "follower's Get of an expired key"
+)
 
 // readerKind is one way to read several keys at one moment.
 type readerKind struct {
@@ -24,16 +29,31 @@ type readerKind struct {
 }
 
 var readerKinds = []readerKind{
+	{name: "Scan", read: func(a *actor, name string) error { return a.pages(name, false) }},
+	{name: "Scan in pages", read: func(a *actor, name string) error { return a.pages(name, true) }},
+	{name: "Scan by slot", read: (*actor).scanBySlot},
+	{name: "List", read: alone(func(r *ledgerReads) error { return r.list(r.prefixes[0], r.rng.IntN(2) == 0) })},
+	{name: "Count", read: alone(func(r *ledgerReads) error { return r.count(r.prefixes[0]) })},
+	{name: "GetMany", read: alone(func(r *ledgerReads) error { return r.get(possibleKeys(r.prefixes...)...) })},
 	{name: "Snapshot", read: (*actor).snapshot},
 	{name: "shared Snapshot", read: (*actor).sharedSnapshots},
 	{name: "Begin", mayConflict: true, read: func(a *actor, name string) error { return a.transaction(name, false) }},
 	{name: "Begin and Commit", mayConflict: true, read: func(a *actor, name string) error { return a.transaction(name, true) }},
-	{name: "Update", read: func(a *actor, name string) error { return a.update(name, false) }},
-	{name: "Update with ConsistentReads", read: func(a *actor, name string) error { return a.update(name, true) }},
-	{name: "View", read: func(a *actor, name string) error { return a.view(name, false) }},
-	{name: "View with ConsistentReads", read: func(a *actor, name string) error { return a.view(name, true) }},
-	{name: "consistent scan", read: func(a *actor, name string) error { return a.pages(name, false) }},
-	{name: "pages", read: func(a *actor, name string) error { return a.pages(name, true) }},
+	{name: "Update", read: (*actor).update},
+	{name: "View", read: (*actor).view},
+
+	{name: "HTTP scan", read: scanThrough((*actor).httpPage)},
+	{name: "HTTP listing", read: listThrough((*actor).httpPage)},
+	{name: "HTTP count", read: (*actor).httpCount},
+	{name: "Keyspace scan", read: scanThrough((*actor).keyspacePage)},
+	{name: "Keyspace listing", read: listThrough((*actor).keyspacePage)},
+
+	{name: "Redis MGET", read: redisCommand(redisMGET)},
+	{name: "Redis KEYS", read: redisCommand(redisKEYS)},
+	{name: "Redis DBSIZE", read: redisCommand(redisDBSIZE)},
+	{name: "Redis MULTI", read: (*actor).redisMulti},
+	{name: "Redis script", read: (*actor).redisScript},
+	{name: "Redis Cluster MGET", read: (*actor).redisClusterMGET},
 }
 
 // actor is one goroutine of a scenario, during one call.
@@ -46,13 +66,52 @@ type actor struct {
 
 func (a *actor) anyClient() *client.Client { return a.clients[a.rng.IntN(len(a.clients))] }
 
-// someLedgers returns the prefixes of one, two or all ledgers.
+// someLedgers returns the prefixes of one, two or all common ledgers.
 func (a *actor) someLedgers() (prefixes []string) {
-	n := []int{1, 2, 2, len(a.ledgers)}[a.rng.IntN(4)]
-	for _, i := range a.rng.Perm(len(a.ledgers))[:n] {
-		prefixes = append(prefixes, a.ledgers[i].prefix)
+	n := []int{1, 2, 2, len(commonLedgers)}[a.rng.IntN(4)]
+	for _, i := range a.rng.Perm(len(commonLedgers))[:n] {
+		prefixes = append(prefixes, commonLedgers[i])
 	}
 	return prefixes
+}
+
+// during demands that all facts of a call held at one time during the call.
+func (a *actor) during(name string, call func(*sighting) error) error {
+	seen := a.newSighting(name, a.now())
+	err := call(seen)
+	seen.to = a.now()
+	return err
+}
+
+// alone makes a reader of one call of the client.
+func alone(read func(*ledgerReads) error) func(*actor, string) error {
+	return func(a *actor, name string) error {
+		return a.during(name, func(seen *sighting) error {
+			return read(a.readsOf(seen, readableClient{a.ctx, a.kv}, a.rng.Uint64(), a.someLedgers()...))
+		})
+	}
+}
+
+// someRange draws a range that covers some ledgers, and a direction.
+func (a *actor) someRange() *passage {
+	prefixes := a.someLedgers()
+	return newPassage(slices.Min(prefixes), prefixEnd(slices.Max(prefixes)), a.rng.IntN(3) == 0)
+}
+
+func (a *actor) scanBySlot(name string) error {
+	p := a.someRange()
+	linger := sync.OnceFunc(a.linger)
+	return a.during(name, func(seen *sighting) error {
+		for item, err := range a.kv.Scan(a.ctx, client.Range(p.from, p.to), append(p.options(0), client.BySlot())...) {
+			if err != nil {
+				return err
+			}
+			p.values[item.Key] += string(item.Value) // no state explains a key that comes twice
+			linger()
+		}
+		seen.add(rangeFact(p.from, p.to, p.values))
+		return nil
+	})
 }
 
 // linger lets writes and faults come between the reads of one moment.
@@ -85,7 +144,7 @@ func (a *actor) sharedSnapshots(name string) error {
 // readSnapshot opens a snapshot for some concurrent readers, of which about half resume it from its token.
 func (a *actor) readSnapshot(name string, prefixes []string, readers int) error {
 	selections := []client.Keys{client.Range(firstLedgerKey, lastLedgerKey)}
-	if len(prefixes) < len(a.ledgers) {
+	if len(prefixes) < len(commonLedgers) {
 		selections = nil
 		for _, prefix := range prefixes {
 			selections = append(selections, client.Prefix(prefix))
@@ -117,6 +176,7 @@ func (a *actor) receipt() string { return fmt.Sprint("Receipt/", a.rng.IntN(100)
 // noteCommit demands that the reads of a transaction with writes still held during its commit.
 func (a *actor) noteCommit(seen *sighting) {
 	atCommit := a.newSighting("the commit of "+seen.reader, seen.to)
+	atCommit.repeated = true
 	atCommit.facts, atCommit.to = seen.facts, a.now()
 }
 
@@ -143,24 +203,22 @@ func (a *actor) transaction(name string, writes bool) error {
 	return nil
 }
 
-// runs is the function of an Update or a View.
+// runs is the function of an Update or a View. Every run must see one state, also if it is repeated.
 type runs struct {
 	*actor
-	name       string
-	consistent bool
-	began      tick
-	seed       uint64
-	prefixes   []string
-	last       *sighting
+	name     string
+	began    tick
+	seed     uint64
+	prefixes []string
+	last     *sighting
 }
 
-func (a *actor) newRuns(name string, consistent bool) *runs {
-	return &runs{actor: a, name: name, consistent: consistent, began: a.now(), seed: a.rng.Uint64(), prefixes: a.someLedgers()}
+func (a *actor) newRuns(name string) *runs {
+	return &runs{actor: a, name: name, began: a.now(), seed: a.rng.Uint64(), prefixes: a.someLedgers()}
 }
 
 // run mostly repeats the reads of the run before it.
 func (r *runs) run(tx *client.Tx) error {
-	r.dropUnconfirmed()
 	if r.rng.IntN(4) == 0 {
 		r.seed = r.rng.Uint64()
 	}
@@ -170,75 +228,46 @@ func (r *runs) run(tx *client.Tx) error {
 	return err
 }
 
-// dropUnconfirmed forgets a run that was allowed to see anything.
-func (r *runs) dropUnconfirmed() {
-	if r.last != nil && !r.consistent {
-		r.last.facts = nil
-	}
-}
-
-// end takes the result of the call. Without ConsistentReads, the moment may be that of the validation.
-func (r *runs) end(err error) error {
-	if err != nil {
-		r.dropUnconfirmed()
-	} else if !r.consistent {
-		r.last.to = r.now()
-	}
-	return err
-}
-
-func (a *actor) update(name string, consistent bool) error {
-	r, writes := a.newRuns(name, consistent), a.rng.IntN(3) > 0
-	var opts []client.WriteOption
-	if consistent {
-		opts = append(opts, client.ConsistentReads())
-	}
+func (a *actor) update(name string) error {
+	r, writes := a.newRuns(name), a.rng.IntN(3) > 0
 	err := a.kv.Update(a.ctx, func(tx *client.Tx) error {
 		if writes {
 			tx.Put(a.receipt(), nil)
 		}
 		return r.run(tx)
-	}, opts...)
+	})
 	if err == nil && writes {
 		a.noteCommit(r.last)
 	}
-	return r.end(err)
+	return err
 }
 
-func (a *actor) view(name string, consistent bool) error {
-	r := a.newRuns(name, consistent)
-	var opts []client.ReadOption
-	if consistent {
-		opts = append(opts, client.ConsistentReads())
-	}
-	return r.end(a.kv.View(a.ctx, r.run, opts...))
-}
+func (a *actor) view(name string) error { return a.kv.View(a.ctx, a.newRuns(name).run) }
 
 // pages scans a range. If it is paged, each page may have another client, and gets its token as text.
 func (a *actor) pages(name string, paged bool) error {
-	prefixes := a.someLedgers()
-	p := newPassage(slices.Min(prefixes), prefixEnd(slices.Max(prefixes)), a.rng.IntN(3) == 0)
+	p := a.someRange()
 	seen := a.newSighting(name, a.now())
 	defer func() { seen.add(p.fact()) }()
-	limit, moment := 0, client.Consistent()
-	for {
-		if paged {
-			limit = 2 + 8*len(p.values)
-		}
+	if !paged {
+		err := a.page(p, seen, p.options(0))
+		p.ended = err == nil
+		return err
+	}
+	for token := (client.Token{}); ; {
 		var report client.ScanReport
-		err := a.page(p, seen, append(p.options(limit), moment, client.WithReport(&report)))
+		limit := p.nextLimit()
+		err := a.page(p, seen, append(p.options(limit), client.At(token), client.WithReport(&report)))
 		if err != nil {
 			return err
 		}
-		if !paged || report.Items < uint64(limit) {
+		if report.Items < uint64(limit) {
 			p.ended = true
 			return nil
 		}
-		token, err := client.ParseToken(report.Token().String())
-		if err != nil {
+		if token, err = client.ParseToken(report.Token().String()); err != nil {
 			return err
 		}
-		moment = client.At(token)
 	}
 }
 

@@ -38,6 +38,26 @@ func (s readableSnapshot) List(prefix, separator string, opts ...client.ScanOpti
 
 func (s readableSnapshot) Count(keys client.Keys) (uint64, error) { return s.snap.Count(s.ctx, keys) }
 
+// readableClient makes calls that each have their own moment.
+type readableClient struct {
+	ctx context.Context
+	kv  *client.Client
+}
+
+func (c readableClient) GetMany(keys ...string) ([]client.GetResult, error) {
+	return c.kv.GetMany(c.ctx, keys)
+}
+
+func (c readableClient) Scan(keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
+	return c.kv.Scan(c.ctx, keys, opts...)
+}
+
+func (c readableClient) List(prefix, separator string, opts ...client.ScanOption) iter.Seq2[client.Entry, error] {
+	return c.kv.List(c.ctx, prefix, separator, opts...)
+}
+
+func (c readableClient) Count(keys client.Keys) (uint64, error) { return c.kv.Count(c.ctx, keys) }
+
 // ledgerReads draws reads of some ledgers, and adds each result to a sighting as soon as it is returned.
 type ledgerReads struct {
 	source   readable
@@ -50,7 +70,7 @@ type ledgerReads struct {
 
 // readsOf draws the same reads from the same seed, so that a repeated run uses what was fetched ahead.
 func (a *actor) readsOf(seen *sighting, source readable, seed uint64, prefixes ...string) *ledgerReads {
-	return &ledgerReads{source, seen, rand.New(rand.NewPCG(seed, 0)), prefixes, len(prefixes) == len(a.ledgers)}
+	return &ledgerReads{source, seen, rand.New(rand.NewPCG(seed, 0)), prefixes, len(prefixes) == len(commonLedgers)}
 }
 
 func (r *ledgerReads) some() error {
@@ -73,11 +93,7 @@ func (r *ledgerReads) one(rng *rand.Rand, depth int) error {
 	part := []string{prefix, directoryOf(ledgerKey(rng, prefix))}[rng.IntN(2)]
 	switch kind := rng.IntN(8); {
 	case kind == 0:
-		n, err := r.source.Count(client.Prefix(part))
-		if err == nil {
-			r.seen.add(countFact(part, n))
-		}
-		return err
+		return r.count(part)
 	case kind == 1:
 		return r.list(prefix, rng.IntN(2) == 0)
 	case kind == 2 && depth == 0 && r.mayReadAll:
@@ -86,18 +102,28 @@ func (r *ledgerReads) one(rng *rand.Rand, depth int) error {
 		return r.scan(rng, part, prefixEnd(part), depth)
 	}
 	keys := []string{ledgerKey(rng, prefix), ledgerKey(rng, r.prefix(rng)), ledgerKey(rng, prefix)}
-	results, err := r.source.GetMany(keys[:[]int{1, 1, 2, 3}[rng.IntN(4)]]...)
-	for _, result := range results {
-		values := map[string]string{result.Item.Key: string(result.Item.Value)}
-		if errors.Is(result.Err, client.ErrNotFound) {
-			values = nil
+	return r.get(keys[:[]int{1, 1, 2, 3}[rng.IntN(4)]]...)
+}
+
+func (r *ledgerReads) get(keys ...string) error {
+	results, err := r.source.GetMany(keys...)
+	for i, result := range results {
+		if result.Err == nil || errors.Is(result.Err, client.ErrNotFound) {
+			r.seen.add(keyFact(keys[i], string(result.Item.Value)))
 		}
-		r.seen.add(rangeFact(result.Item.Key, result.Item.Key+"\x00", values))
 	}
 	return err
 }
 
-// All ledgers, and no receipts, lie between these keys.
+func (r *ledgerReads) count(prefix string) error {
+	n, err := r.source.Count(client.Prefix(prefix))
+	if err == nil {
+		r.seen.add(countFact(prefix, n))
+	}
+	return err
+}
+
+// The common ledgers, and no other keys, lie between these keys.
 const firstLedgerKey, lastLedgerKey = "a", "{e}0"
 
 func (r *ledgerReads) list(prefix string, reverse bool) error {
@@ -169,6 +195,9 @@ func (p *passage) options(limit int) []client.ScanOption {
 	}
 	return opts
 }
+
+// nextLimit grows, so that small ranges have several pages and large ones have few.
+func (p *passage) nextLimit() int { return 2 + 8*len(p.values) }
 
 func (p *passage) pass(item client.Item) {
 	p.values[item.Key] = string(item.Value)

@@ -1,19 +1,20 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
+	"time"
 )
 
 // This file is the oracle of the readers kind. Each ledger has one writer, so its states have a known order.
 // Every value has the number of its write, so any subset of reads can be placed in those states.
 
-// tick is a logical time. Virtual time would not order calls that take none.
+// tick is the nanoseconds of virtual time since the scenario began, except that no two events have the same.
 type tick = int64
 
 // ledgerState is not modified once it has been recorded.
@@ -33,7 +34,10 @@ func (s *ledgerState) between(from, to string) []string {
 // ledger is the keys with one prefix. Only its writer may use its states until the scenario has ended.
 type ledger struct {
 	prefix string
-	states []*ledgerState
+	// expires says that its keys have TTLs. Shards share no clock, so a read may judge an expiration at
+	// another time during its call than the moment that it shows of the other ledgers.
+	expires bool
+	states  []*ledgerState
 }
 
 func (l *ledger) current() *ledgerState { return l.states[len(l.states)-1] }
@@ -99,6 +103,21 @@ func countFact(prefix string, n uint64) fact {
 	}}
 }
 
+// keyFact says that a key has this value. No ledger has an empty value, so that stands for an absent key.
+func keyFact(key, value string) fact {
+	return fact{fmt.Sprintf("%s is %q", key, value), func(l *ledger, s *ledgerState) bool {
+		return !strings.HasPrefix(key, l.prefix) || s.values[key] == value
+	}}
+}
+
+// namesFact says which keys a ledger has.
+func namesFact(prefix string, keys []string) fact {
+	slices.Sort(keys)
+	return fact{fmt.Sprintf("%s has the keys %.300s", prefix, fmt.Sprint(keys)), func(l *ledger, s *ledgerState) bool {
+		return prefix != l.prefix || slices.Equal(keys, s.keys)
+	}}
+}
+
 // listFact says which directories a ledger has.
 func listFact(prefix string, directories []string) fact {
 	return fact{fmt.Sprintf("%s lists %v", prefix, directories), func(l *ledger, s *ledgerState) bool {
@@ -122,6 +141,8 @@ func prefixEnd(prefix string) string { return prefix + "~" }
 type sighting struct {
 	reader string
 	ticks
+	// repeated says that another sighting has the same facts, and the times for their expirations.
+	repeated bool
 
 	mu    sync.Mutex
 	facts []fact
@@ -136,13 +157,19 @@ func (s *sighting) add(f fact) {
 // books has the ledgers and all sightings.
 type books struct {
 	ledgers []*ledger
-	clock   atomic.Int64
+	began   time.Time
 
 	mu        sync.Mutex
+	latest    tick
 	sightings []*sighting
 }
 
-func (b *books) now() tick { return b.clock.Add(1) }
+func (b *books) now() tick {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.latest = max(b.latest+1, tick(time.Since(b.began)))
+	return b.latest
+}
 
 // newSighting takes the earliest time that the reader may see. The reader must set the latest.
 func (b *books) newSighting(reader string, from tick) *sighting {
@@ -153,19 +180,25 @@ func (b *books) newSighting(reader string, from tick) *sighting {
 	return s
 }
 
-// check returns an error for the first sighting of a state that did not exist.
+// check returns an error for each reader's first sighting of a state that did not exist.
 func (b *books) check() error {
+	var errs []error
+	wrong := make(map[string]bool)
 	for _, s := range b.sightings {
-		if len(s.facts) > 0 && !b.existed(s.facts, s.ticks) {
-			return b.describe(s)
+		if len(s.facts) > 0 && !wrong[s.reader] && !(b.existed(s.facts, s.ticks) && b.expiredInTime(s)) {
+			wrong[s.reader] = true
+			errs = append(errs, b.describe(s))
 		}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 func (b *books) existed(facts []fact, within ticks) bool {
 	times := []ticks{within}
 	for _, l := range b.ledgers {
+		if l.expires {
+			continue
+		}
 		var left []ticks
 		for _, possible := range l.timesOf(facts, within) {
 			for _, t := range times {
@@ -177,6 +210,10 @@ func (b *books) existed(facts []fact, within ticks) bool {
 		times = left
 	}
 	return len(times) > 0
+}
+
+func (b *books) expiredInTime(s *sighting) bool {
+	return s.repeated || !slices.ContainsFunc(b.ledgers, func(l *ledger) bool { return l.expires && l.timesOf(s.facts, s.ticks) == nil })
 }
 
 // describe says when each fact by itself may have held.

@@ -2,13 +2,16 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/raftstore/group"
 )
 
 const (
@@ -18,13 +21,41 @@ const (
 	// archiveKeys are more than the first pages of a scan.
 	archiveKeys = 1200
 	archive     = "b/"
+	// expiring has one key or none, and tagged is in a single slot.
+	expiring    = "f/"
+	expiringKey = expiring + "0/0"
+	tagged      = "{e}/"
+	// lone is the only ledger of its database, so DBSIZE counts its keys.
+	lone         = "Lone/"
+	loneDatabase = 1
+	// shardTimeError is how far the time of a shard may be from the true time. A new leader reads the
+	// clocks of the voters through the network.
+	shardTimeError = 10 * time.Millisecond
 )
 
-// writtenLedgers surround the archive, which nobody writes. The last one is in a single slot.
-var writtenLedgers = []string{"a/", "c/", "d/", "{e}/"}
+var (
+	// writtenLedgers surround the archive.
+	writtenLedgers = []string{"a/", "c/", "d/", tagged}
+	// commonLedgers are those of the default database.
+	commonLedgers = append([]string{archive, expiring}, writtenLedgers...)
+)
 
 func ledgerKey(rng *rand.Rand, prefix string) string {
-	return fmt.Sprintf("%s%d/%d", prefix, rng.IntN(ledgerDirectories), rng.IntN(ledgerFiles))
+	key := fmt.Sprintf("%s%d/%d", prefix, rng.IntN(ledgerDirectories), rng.IntN(ledgerFiles))
+	if prefix == expiring {
+		return expiringKey
+	}
+	return key
+}
+
+// possibleKeys returns all keys that the writers of some ledgers use.
+func possibleKeys(prefixes ...string) (keys []string) {
+	for _, prefix := range prefixes {
+		for i := range ledgerDirectories * ledgerFiles {
+			keys = append(keys, fmt.Sprintf("%s%d/%d", prefix, i/ledgerFiles, i%ledgerFiles))
+		}
+	}
+	return keys
 }
 
 // transfer is the next state of a ledger. A value has a letter for each coin, and the time of its write.
@@ -66,46 +97,96 @@ func (t *transfer) commit(ctx context.Context, kv *client.Client) error {
 }
 
 // openLedger writes the first state.
-func (r *readerScenario) openLedger(prefix string) error {
+func (r *readerScenario) openLedger(kv *client.Client, prefix string) (*ledger, error) {
 	t := &transfer{values: make(map[string]string)}
-	if prefix == archive {
+	l := &ledger{prefix: prefix, expires: prefix == expiring}
+	r.ledgers = append(r.ledgers, l)
+	switch prefix {
+	case expiring:
+		l.record(nil, 0, 0)
+		return l, nil
+	case archive:
 		for i := range archiveKeys {
 			t.set(fmt.Sprintf("%s%d/%d", prefix, i%ledgerDirectories, i/ledgerDirectories), 1)
 		}
-	} else {
+	default:
 		t.set(prefix+"0/0", ledgerTotal)
 	}
-	l := &ledger{prefix: prefix}
 	l.record(t.values, 0, 0)
-	r.ledgers = append(r.ledgers, l)
-	return t.commit(context.Background(), r.clients[0])
+	return l, t.commit(context.Background(), kv)
 }
 
-// write makes one transfer, or only gives a key a new stamp. It returns the name of the call.
-func (a *actor) write(l *ledger) (string, error) {
-	old := l.current()
-	t := &transfer{values: maps.Clone(old.values), stamp: a.now()}
-	from, to := old.keys[a.rng.IntN(len(old.keys))], ledgerKey(a.rng, l.prefix)
-	var name string
-	var err error
+// change records the next state of a ledger, if the write succeeds.
+func (a *actor) change(l *ledger, write func(*transfer) error) error {
 	sent := a.now()
-	switch a.rng.IntN(4) {
-	case 0:
-		name = "Put"
-		t.set(from, t.coins(from))
-		_, err = a.kv.Put(a.ctx, from, []byte(t.values[from]))
-	case 1:
-		name = soleWriter
-		err = a.emptyDirectory(l, t, directoryOf(from), to)
-	default:
-		name = "Txn"
-		t.move(from, to, 1+a.rng.IntN(t.coins(from)))
-		err = t.commit(a.ctx, a.kv)
-	}
+	t := &transfer{values: maps.Clone(l.current().values), stamp: sent}
+	err := write(t)
 	if err == nil {
 		l.record(t.values, sent, a.now())
 	}
-	return name, err
+	return err
+}
+
+// write changes a ledger, and returns the name of the call.
+func (a *actor) write(l *ledger) (string, error) {
+	keys := l.current().keys
+	from, to := keys[a.rng.IntN(len(keys))], ledgerKey(a.rng, l.prefix)
+	switch kind := a.rng.IntN(4); {
+	case kind == 0: // no moment has the second put without the first
+		return "Put", errors.Join(a.restamp(l, from), a.restamp(l, keys[a.rng.IntN(len(keys))]))
+	case kind == 1 && l.prefix != lone:
+		return soleWriter, a.change(l, func(t *transfer) error { return a.emptyDirectory(l, t, directoryOf(from), to) })
+	}
+	return "Txn", a.change(l, func(t *transfer) error {
+		t.move(from, to, 1+a.rng.IntN(t.coins(from))) // moving all coins to a new key is a rename
+		return t.commit(a.ctx, a.kv)
+	})
+}
+
+func (a *actor) restamp(l *ledger, key string) error {
+	return a.change(l, func(t *transfer) error {
+		t.set(key, t.coins(key))
+		_, err := a.kv.Put(a.ctx, key, []byte(t.values[key]))
+		return err
+	})
+}
+
+// expire writes the expiring key, and reads it as soon as it has expired, which is usually before its removal.
+func (a *actor) expire(l *ledger) (string, error) {
+	ttl := between(a.rng, 20*time.Millisecond, 300*time.Millisecond)
+	sent := a.now()
+	value := fmt.Sprint(sent)
+	if _, err := a.kv.Put(a.ctx, expiringKey, []byte(value), client.WithTTL(ttl)); err != nil {
+		return "Put", err
+	}
+	acknowledged := a.now()
+	l.record(map[string]string{expiringKey: value}, sent, acknowledged)
+	time.Sleep(ttl + shardTimeError)
+	for a.isLocked(expiringKey) { // a transaction that has read the key postpones its expiration
+		time.Sleep(5 * time.Millisecond)
+	}
+	l.record(nil, sent+tick(ttl-shardTimeError), a.now())
+	if a.rng.IntN(2) == 0 {
+		return expiredSnapshot, a.readSnapshot(expiredSnapshot, []string{expiring}, 1)
+	}
+	return expiredGet, a.during(expiredGet, func(seen *sighting) error {
+		item, err := a.kv.Get(a.ctx, expiringKey, client.FromFollower())
+		if err != nil && !errors.Is(err, client.ErrNotFound) {
+			return err
+		}
+		seen.add(keyFact(expiringKey, string(item.Value)))
+		return nil
+	})
+}
+
+func (r *readerScenario) isLocked(key string) bool {
+	for _, srv := range r.cluster.Servers {
+		n := srv.Running()
+		if n != nil && slices.ContainsFunc(n.Store().Groups(), func(g *group.Group) bool { return g.Locks().LockedKeys()[key] }) {
+			return true
+		}
+	}
+	return false
 }
 
 // emptyDirectory moves all coins of a directory in a transaction whose keys nobody else writes.

@@ -10,112 +10,185 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/grpc"
+
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-const (
-	longestStall = 5 * time.Second
-	// readerStalls is the number of stalls in a scenario. One of them is the longest.
-	readerStalls = 3
-	// readerTimeout outlasts all stalls of a scenario, so no call has a reason to time out.
-	readerTimeout = time.Minute
-)
+// readerTimeout outlasts all faults of a scenario, so no call has a reason to time out.
+const readerTimeout = time.Minute
 
-// readerScenario has readers of every kind beside transfers and stalls. The seed modulo 3 adds nothing,
-// splits, or splits and merges.
+// readerLayout is the cluster of a scenario. Replicas move if it has more nodes than a shard needs.
+type readerLayout struct {
+	nodes, shards int
+	// reshards says that shards are split and merged.
+	reshards, crashes bool
+}
+
+// readerLayouts are taken in turn by consecutive seeds.
+var readerLayouts = []readerLayout{
+	{nodes: 3, shards: 1},
+	{nodes: 3, shards: 3, reshards: true},
+	{nodes: 5, shards: 4, reshards: true},
+	{nodes: 3, shards: 1, reshards: true},
+	{nodes: 5, shards: 1},
+	{nodes: 3, shards: 4, reshards: true, crashes: true},
+}
+
+// readerScenario has readers of every kind, on every port, beside writers and faults.
 type readerScenario struct {
 	*books
 	*scenario
+	layout  readerLayout
 	clients []*client.Client
-	merges  bool
+	loneKV  *client.Client // of the lone ledger's database
 	quit    chan struct{}
 	actors  sync.WaitGroup
 
+	stalls, restarts, crashes episodes
+	downtimes, nodeStalls     []episodes // by node
+
 	mu       sync.Mutex
-	stalls   int // that have begun or ended
 	outcomes map[string]int
 	errs     []error
 }
 
 // The suffixes of the outcomes of calls.
 const (
-	besideStall  = " beside a stall"
-	withConflict = " with a conflict"
-	withLoss     = " without its snapshot"
+	besideStall   = " beside a stall"
+	besideRestart = " beside a restart"
+	withConflict  = " with a conflict"
+	endedByCrash  = " ended by a crash"
 )
+
+// errWrongResult is an error that no fault excuses.
+var errWrongResult = errors.New("wrong result")
 
 // runReaders returns how often each call has had each outcome.
 func runReaders(t testing.TB, seed uint64) (outcomes map[string]int, err error) {
 	r := newReaderScenario(t, seed)
 	defer func() {
-		for _, kv := range r.clients {
-			err = errors.Join(err, kv.Close())
+		for _, kv := range append(r.clients, r.loneKV) {
+			if kv != nil {
+				err = errors.Join(err, kv.Close())
+			}
 		}
 	}()
-	if err := r.openClientsAndLedgers(); err != nil {
+	if err := r.openClients(); err != nil {
 		return nil, err
 	}
-	r.startActors()
-	if seed%3 > 0 {
-		r.actors.Go(func() { r.splitter.run(r.quit) })
+	err = r.startWriters()
+	if err == nil {
+		r.startReaders()
+		r.startReshaping()
+		err = r.injectFaults()
 	}
-	if r.merges {
-		r.actors.Go(func() { r.merger.run(r.quit) })
-	}
-	r.stallNodes()
 	close(r.quit)
 	r.actors.Wait()
-	r.outcomes["splits"], r.outcomes["merges"] = r.splitter.done, r.merger.done
-	return r.outcomes, errors.Join(r.check(), errors.Join(r.errs...))
+	r.outcomes["splits"] = r.splitter.done
+	r.outcomes["merges"] = r.merger.done
+	r.outcomes["moves"] = r.mover.done
+	return r.outcomes, errors.Join(err, r.check(), errors.Join(r.errs...))
 }
 
 func newReaderScenario(t testing.TB, seed uint64) *readerScenario {
+	layout := readerLayouts[seed%uint64(len(readerLayouts))]
 	rng := rand.New(rand.NewPCG(seed, 0x4ead))
 	s := &scenario{
-		t: t, plan: Plan{Seed: seed, SplitPause: 600 * time.Millisecond}, rng: rng, logger: slog.New(slog.DiscardHandler),
+		t: t, plan: Plan{Seed: seed, SplitPause: time.Second}, rng: rng, logger: slog.New(slog.DiscardHandler),
 		staller: &staller{rng: rand.New(rand.NewPCG(seed, 0x57a1))},
 	}
 	points := new(failpoint.Set)
 	points.Hook(s.staller.at)
+	// These disks lose nothing in a crash, and are several times faster than those that can.
+	disks := make([]vfs.FS, layout.nodes)
+	for i := range disks {
+		disks[i] = vfs.NewMem()
+	}
 	s.cluster = nodetest.Start(t, nodetest.Options{
-		Nodes: []int{3, 3, 5}[rng.IntN(3)], Shards: 2 + rng.IntN(3), Seed: seed, Latency: 500 * time.Microsecond,
-		WrapDisk: nodetest.BenchmarkDisk, Failpoints: func(int) *failpoint.Set { return points },
+		Nodes: layout.nodes, Shards: layout.shards, Seed: seed, Latency: 500 * time.Microsecond,
+		WrapDisk:   func(i int, _ vfs.FS) vfs.FS { return disks[i] },
+		Failpoints: func(int) *failpoint.Set { return points },
+		Configure:  func(_ int, c *config.Config) { openPorts(c) },
 	})
+	for _, srv := range s.cluster.Servers {
+		s.ids = append(s.ids, srv.Node().Self().ID)
+	}
+	s.mover = &mover{s: s, rng: rand.New(rand.NewPCG(seed, 0x30fe)), open: make(map[shardmap.ShardID]route)}
 	s.merger = &merger{s: s, rng: rand.New(rand.NewPCG(seed, 0x3e19))}
 	s.splitter = &splitter{s: s, rng: rand.New(rand.NewPCG(seed, 0x5b18))}
-	for range maxCuts {
+	for range 2 * maxCuts {
 		s.splitter.left = append(s.splitter.left, shardmap.Slot(1+rng.IntN(shardmap.Slots-1)))
 	}
-	return &readerScenario{books: new(books), scenario: s, merges: seed%3 == 2, quit: make(chan struct{}), outcomes: make(map[string]int)}
+	return &readerScenario{
+		books: &books{began: time.Now()}, scenario: s, layout: layout, quit: make(chan struct{}),
+		downtimes: make([]episodes, layout.nodes), nodeStalls: make([]episodes, layout.nodes),
+		outcomes: make(map[string]int),
+	}
 }
 
-// openClientsAndLedgers gives one client slow calls, so that writes come between the steps of its reads.
-func (r *readerScenario) openClientsAndLedgers() error {
+// openClients gives one client slow calls, so that writes come between the steps of its reads.
+func (r *readerScenario) openClients() (err error) {
+	timeout := client.WithTimeout(readerTimeout)
 	for i, opts := range [][]client.Option{nil, nil, {r.slowCalls()}} {
-		kv, err := r.open(uint64(i), append(opts, client.WithTimeout(readerTimeout))...)
+		kv, err := r.open(uint64(i), append(opts, timeout)...)
 		if err != nil {
 			return err
 		}
 		r.clients = append(r.clients, kv)
 	}
-	for _, prefix := range append([]string{archive}, writtenLedgers...) {
-		if err := r.openLedger(prefix); err != nil {
+	selection := grpc.WithPerRPCCredentials(database.Selection(loneDatabase))
+	r.loneKV, err = r.open(uint64(len(r.clients)), timeout, client.WithDialOptions(selection))
+	return err
+}
+
+func (r *readerScenario) startWriters() error {
+	for _, prefix := range append([]string{lone}, commonLedgers...) {
+		kv := r.clients[0]
+		if prefix == lone {
+			kv = r.loneKV
+		}
+		l, err := r.openLedger(kv, prefix)
+		if err != nil {
 			return err
+		}
+		pause := []time.Duration{20, 100, 500}[r.rng.IntN(3)] * time.Millisecond
+		switch prefix {
+		case archive:
+		case expiring:
+			r.repeat(200*time.Millisecond, false, func(a *actor) (string, error) { return a.expire(l) })
+		case lone:
+			r.repeat(50*time.Millisecond, false, func(a *actor) (string, error) {
+				a.kv = kv
+				return a.write(l)
+			})
+		default:
+			r.repeat(pause, false, func(a *actor) (string, error) { return a.write(l) })
 		}
 	}
 	return nil
 }
 
-func (r *readerScenario) startActors() {
-	for _, l := range r.ledgers[1:] {
-		pause := []time.Duration{10, 100, 500}[r.rng.IntN(3)] * time.Millisecond
-		r.repeat(pause, false, func(a *actor) (string, error) { return a.write(l) })
-	}
+func (r *readerScenario) startReaders() {
 	for _, kind := range readerKinds {
-		r.repeat(100*time.Millisecond, kind.mayConflict, func(a *actor) (string, error) { return kind.name, kind.read(a, kind.name) })
+		r.repeat(600*time.Millisecond, kind.mayConflict, func(a *actor) (string, error) { return kind.name, kind.read(a, kind.name) })
+	}
+	r.repeat(600*time.Millisecond, false, (*actor).competeForSeat)
+}
+
+func (r *readerScenario) startReshaping() {
+	if r.layout.reshards {
+		r.actors.Go(func() { r.splitter.run(r.quit) })
+		r.actors.Go(func() { r.merger.run(r.quit) })
+	}
+	if r.layout.nodes > factor {
+		r.actors.Go(func() { r.mover.run(r.quit) })
 	}
 }
 
@@ -141,50 +214,33 @@ func (a *actor) callOnce(mayConflict bool, call func(*actor) (string, error)) bo
 	ctx, cancel := context.WithTimeout(context.Background(), readerTimeout)
 	defer cancel()
 	a.ctx, a.kv = []context.Context{ctx, context.Background()}[a.rng.IntN(2)], a.anyClient()
-	stalls, began := a.addStalls(0), time.Now()
+	began := time.Now()
+	stalled := a.stalls.watch()
+	restarted := a.restarts.watch()
+	crashed := a.crashes.watch()
 	name, err := call(a)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	lost := errors.Is(err, client.ErrSnapshotGone) || errors.Is(err, client.ErrChanged) || errors.Is(err, client.ErrCompacted)
 	conflict := errors.Is(err, client.ErrConflict) && !errors.Is(err, client.ErrTimeout)
+	// The state of a ledger would be unknown after any other error of its writer.
+	writes := name == "Put" || name == "Txn" || name == soleWriter && !conflict
 	switch {
 	case err == nil:
 		a.outcomes[name]++
-		if stalls%2 == 1 || stalls != a.stalls {
+		if stalled() {
 			a.outcomes[name+besideStall]++
 		}
-	case conflict && (mayConflict || a.merges && name == soleWriter): // a merge can end the history of a range
+		if restarted() {
+			a.outcomes[name+besideRestart]++
+		}
+	case conflict && mayConflict:
 		a.outcomes[name+withConflict]++
-	case lost && a.merges:
-		a.outcomes[name+withLoss]++
+	case crashed() && !writes && !errors.Is(err, errWrongResult):
+		a.outcomes[name+endedByCrash]++
 	default:
-		a.errs = append(a.errs, fmt.Errorf("%s has failed after %v: %w", name, time.Since(began), err))
+		a.errs = append(a.errs, fmt.Errorf("%s has failed at %v, after %v (stall: %t, restart: %t): %w",
+			name, time.Since(a.began), time.Since(began), stalled(), restarted(), err))
 		return false
 	}
 	return true
-}
-
-func (r *readerScenario) addStalls(n int) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.stalls += n
-	return r.stalls
-}
-
-// stallNodes pauses one node at a time.
-func (r *readerScenario) stallNodes() {
-	longest := r.rng.IntN(readerStalls)
-	for i := range readerStalls {
-		time.Sleep(between(r.rng, time.Second/2, 3*time.Second/2))
-		length := between(r.rng, 300*time.Millisecond, []time.Duration{time.Second, longestStall}[r.rng.IntN(2)])
-		if i == longest {
-			length = longestStall
-		}
-		resume := r.cluster.Servers[r.rng.IntN(len(r.cluster.Servers))].Pause()
-		r.addStalls(1)
-		time.Sleep(length)
-		resume()
-		r.addStalls(1)
-	}
-	time.Sleep(time.Second)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRG7_RG8_RG9_ReadersSeeOneStateThroughStalls(t *testing.T) {
-	names := []string{soleWriter}
+	names := []string{soleWriter, seatRace}
 	for _, kind := range readerKinds {
 		names = append(names, kind.name)
 	}
@@ -34,13 +34,14 @@ func TestRG7_RG8_RG9_ReadersSeeOneStateThroughStalls(t *testing.T) {
 	if runs < 6 || t.Failed() { // one scenario can lack a rare outcome
 		return
 	}
+	demanded := []string{"splits", "merges", "moves", expiredSnapshot, expiredGet}
 	for _, name := range names {
-		if total[name] < 5*runs || total[name+besideStall] < runs {
-			t.Errorf("in %d scenarios, %s has finished %d times, and %d times beside a stall", runs, name, total[name], total[name+besideStall])
-		}
+		demanded = append(demanded, name+besideStall, name+besideRestart)
 	}
-	if total["splits"] == 0 || total["merges"] == 0 {
-		t.Errorf("%d scenarios had %d splits and %d merges", runs, total["splits"], total["merges"])
+	for _, outcome := range demanded {
+		if total[outcome] < runs/2 {
+			t.Errorf("%d scenarios had only %d of %q", runs, total[outcome], outcome)
+		}
 	}
 }
 
@@ -51,7 +52,7 @@ func TestTheLedgersRefuseStatesThatDidNotExist(t *testing.T) {
 	second.record(map[string]string{"b/0/0": "old"}, 0, 0)
 	second.record(map[string]string{"b/0/0": "new"}, 30, 40)
 	b := &books{ledgers: []*ledger{first, second}}
-	has := func(key, value string) fact { return rangeFact(key, key+"\x00", map[string]string{key: value}) }
+	has := keyFact
 	always := ticks{0, 50}
 	for i, c := range []struct {
 		facts   []fact
@@ -64,6 +65,9 @@ func TestTheLedgersRefuseStatesThatDidNotExist(t *testing.T) {
 		{[]fact{has("a/0/0", "old"), has("b/0/0", "new")}, always, false},
 		{[]fact{has("a/0/0", "old"), countFact("a/", 2)}, always, false},
 		{[]fact{has("a/0/0", "old"), listFact("a/", []string{"a/1/"})}, always, false},
+		{[]fact{has("a/1/0", "new"), has("a/0/0", ""), namesFact("a/", []string{"a/1/1", "a/1/0"})}, always, true},
+		{[]fact{namesFact("a/", []string{"a/1/0"})}, always, false},
+		{[]fact{has("b/0/0", "")}, always, false},
 		{[]fact{rangeFact("a/", "b/", nil)}, always, false},
 		{[]fact{has("a/0/0", "old")}, ticks{21, 50}, false},
 		{[]fact{has("a/1/0", "new")}, ticks{0, 9}, false},
