@@ -16,7 +16,7 @@ import (
 var (
 	draws     = flag.Int("clientdiff.n", 0, "number of draws; 0 skips the test")
 	firstSeed = flag.Uint64("clientdiff.seed", 0, "seed of the first draw; 0 draws one")
-	candidate = flag.String("clientdiff.candidate", "", "commit to test, 0.8.0 or later; the default is the working tree")
+	candidate = flag.String("clientdiff.candidate", "", "commit to test, whose reads show one moment by default; the default is the working tree")
 )
 
 const (

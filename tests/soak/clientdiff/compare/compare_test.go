@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/tests/soak/clientdiff/plan"
 	"github.com/ringfort/ringfort/tests/soak/clientdiff/program"
 )
@@ -39,10 +40,11 @@ func TestDraws(t *testing.T) {
 	if released.run == nil {
 		t.Fatal("this tree has no released client; run make client-diff")
 	}
-	var finished, compared atomic.Int64
+	var finished, compared, excused atomic.Int64
 	t.Cleanup(func() {
 		t.Logf("of %d draws, the candidate has finished %d, and %d were compared with a finished run of the released client",
 			*draws, finished.Load(), compared.Load())
+		t.Logf("%d scans of changing keys have failed with their node, where the released client has resumed", excused.Load())
 	})
 	for i := range uint64(*draws) {
 		p := plan.Draw(*firstSeed + i)
@@ -55,6 +57,9 @@ func TestDraws(t *testing.T) {
 			}
 			if demanded {
 				compared.Add(1)
+			}
+			if demanded && lostItsMoment(p, now.Err) {
+				excused.Add(1)
 			}
 		})
 	}
@@ -74,11 +79,11 @@ func compare(t *testing.T, p *plan.Plan) (now plan.Outcome, demanded bool) {
 		return outcome
 	}
 	now = run(candidate)
-	if wrong(p, now) {
+	if now.Wrong != nil {
 		t.Errorf("DIFFERENCE in seed %d: the candidate's result is wrong: %v", p.Seed, now.Wrong)
 	}
 	earlier := run(released)
-	if difference := differ(earlier, now); difference != "" {
+	if difference := differ(p, earlier, now); difference != "" {
 		t.Errorf("DIFFERENCE in seed %d: %s has finished, but %s", p.Seed, released.name, difference)
 	}
 	return now, succeeded(earlier)
@@ -86,15 +91,20 @@ func compare(t *testing.T, p *plan.Plan) (now plan.Outcome, demanded bool) {
 
 func succeeded(o plan.Outcome) bool { return o.Err == nil && o.Wrong == nil }
 
-// wrong excuses a transaction that has failed, whose runs may have seen anything.
-func wrong(p *plan.Plan, o plan.Outcome) bool {
-	return o.Wrong != nil && (o.Err == nil || p.Call != plan.Update && p.Call != plan.View)
+// lostItsMoment reports whether an error is the only new failure that is allowed. A scan without options
+// has lost the node that kept its moment, the keys have changed since, and the error names the option that
+// would have resumed the scan. No client can tell a crash from a stall that outlasts its timeout.
+func lostItsMoment(p *plan.Plan, err error) bool {
+	scans := (p.Call == plan.Scan || p.Call == plan.List) && !p.Consistent
+	changing := p.Writes == plan.Ahead || p.Writes == plan.BothEnds
+	lost := p.Fault == plan.Kill || p.Fault == plan.Hang || p.Stall > client.DefaultTimeout
+	return scans && changing && lost && errors.Is(err, client.ErrChanged) && strings.Contains(err.Error(), "Piecewise")
 }
 
 // differ demands nothing if the earlier client has failed or was wrong.
-func differ(earlier, now plan.Outcome) string {
+func differ(p *plan.Plan, earlier, now plan.Outcome) string {
 	switch {
-	case !succeeded(earlier):
+	case !succeeded(earlier), lostItsMoment(p, now.Err):
 		return ""
 	case now.Err != nil:
 		return fmt.Sprint("the candidate has failed: ", now.Err)
@@ -139,8 +149,28 @@ func TestOnlyWhatAnEarlierClientFinishedIsDemanded(t *testing.T) {
 		{failed, plan.Outcome{Result: "b"}, false},
 		{plan.Outcome{Result: "b", Wrong: errors.New("stale")}, good, false},
 	} {
-		if got := differ(c.earlier, c.now); (got != "") != c.differs {
+		if got := differ(new(plan.Plan), c.earlier, c.now); (got != "") != c.differs {
 			t.Errorf("%+v and then %+v: %q", c.earlier, c.now, got)
+		}
+	}
+}
+
+func TestOnlyAScanOfChangingKeysMayFailWithItsNode(t *testing.T) {
+	hinted := fmt.Errorf("%w; pass Piecewise", client.ErrChanged)
+	for _, c := range []struct {
+		plan    plan.Plan
+		err     error
+		allowed bool
+	}{
+		{plan.Plan{Call: plan.Scan, Writes: plan.Ahead, Fault: plan.Kill}, hinted, true},
+		{plan.Plan{Call: plan.Scan, Writes: plan.Ahead, Fault: plan.Kill}, client.ErrChanged, false},
+		{plan.Plan{Call: plan.Scan, Writes: plan.Ahead, Fault: plan.Kill, Consistent: true}, hinted, false},
+		{plan.Plan{Call: plan.Scan, Writes: plan.Ahead, Fault: plan.Stall, Stall: 5 * time.Second}, hinted, false},
+		{plan.Plan{Call: plan.Scan, Writes: plan.Elsewhere, Fault: plan.Kill}, hinted, false},
+		{plan.Plan{Call: plan.View, Writes: plan.Ahead, Fault: plan.Kill}, hinted, false},
+	} {
+		if got := lostItsMoment(&c.plan, c.err); got != c.allowed {
+			t.Errorf("%s with %q: allowed is %t", describe(&c.plan), c.err, got)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func execute(t *testing.T, p *plan.Plan, b build, strict bool) (outcome plan.Out
 			endpoints = append(endpoints, s.Address())
 		}
 		view := plan.World{
-			Endpoints: strings.Join(endpoints, ","), Dial: w.cluster.Dial, Strike: w.strike, Strict: strict,
+			Endpoints: strings.Join(endpoints, ","), Dial: w.cluster.Dial, Strike: w.strike, Strict: strict, OneMoment: !strict,
 			Generation: func() int { return int(w.generation.Load()) },
 		}
 		var err error

@@ -43,6 +43,12 @@ func (p *Plan) Index(position int) int {
 // BusyKeys returns the keys whose value is the writer's generation. Those at the end of a loop include
 // one of each shard, so it does not matter which node a client has chosen for which shard.
 func (p *Plan) BusyKeys() (keys []string) {
+	if p.Writes == Hundreds {
+		for index := range p.Busy {
+			keys = append(keys, Key(index))
+		}
+		return keys
+	}
 	if p.Writes != Ahead && p.Writes != BothEnds {
 		return []string{"other/1", "other/2", "other/3"}
 	}

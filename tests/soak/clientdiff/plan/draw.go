@@ -51,6 +51,9 @@ func Draw(seed uint64) *Plan {
 	} else if p.Fault == NoFault && d.chance(80) {
 		p.Nodes = 1
 	}
+	if p.Writes == Hundreds { // the round trips must not carry a run across the limits in drawTransaction
+		p.Latency = min(p.Latency, 200*time.Microsecond)
+	}
 	p.drawTimes(d)
 	return p
 }
@@ -67,7 +70,7 @@ func (p *Plan) drawLoop(d dice) {
 	if p.Keys*p.ValueBytes > smallBytes && p.Fault != NoFault {
 		p.Nodes = 3 // with more, chance decides how much of the range the faulty node serves
 	}
-	p.Consistent = d.chance(90)
+	p.Consistent = d.chance(40)
 	if p.Call == Count {
 		return
 	}
@@ -145,7 +148,14 @@ func (p *Plan) drawTransaction(d dice) {
 	for i := range p.Steps {
 		p.Steps[i].Read = pick(d, GetBusy, GetManyBusy, GetQuiet, ScanRange, ScanRange)
 	}
-	p.Steps[d.IntN(len(p.Steps))].Work = work
+	working := &p.Steps[d.IntN(len(p.Steps))]
+	working.Work = work
+	if !session && d.chance(30) {
+		working.Read = GetEachBusy
+		p.Writes = Hundreds
+		p.Busy = scale(d, 100, 400)
+		p.Keys += p.Busy
+	}
 	p.FaultAt = d.IntN(len(p.Steps) + 1) // in the first run, or at the start of the second
 	if !session {
 		return

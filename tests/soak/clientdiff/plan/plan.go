@@ -11,7 +11,7 @@ type Call string
 
 // The calls.
 const (
-	Points Call = "points" // a series of gets, writes, Txn and GetAtomic
+	Points Call = "points" // a series of gets, writes, Txn, GetMany and GetAtomic
 	Scan   Call = "scan"
 	List   Call = "list"
 	Count  Call = "count"
@@ -30,6 +30,7 @@ const (
 	Behind    Writes = "behind"    // the program rewrites a key of each page after reading the page
 	Ahead     Writes = "ahead"     // where the loop ends
 	BothEnds  Writes = "both ends"
+	Hundreds  Writes = "hundreds" // the first Plan.Busy keys
 )
 
 // TokenSource is the call whose token a listing in pages passes to At.
@@ -49,6 +50,7 @@ type Read string
 const (
 	GetBusy     Read = "get a busy key"
 	GetManyBusy Read = "get all busy keys"
+	GetEachBusy Read = "get the busy keys one by one" // the step's work is spread between the gets
 	GetQuiet    Read = "get a quiet key"
 	GetSession  Read = "get the session"
 	ScanRange   Read = "scan"
@@ -81,8 +83,9 @@ type Plan struct {
 	Keys, ValueBytes int
 	Writes           Writes
 	WritePeriod      time.Duration
+	Busy             int // of Hundreds
 
-	// Of scans, lists, counts and pages.
+	// Of scans, lists, counts and pages. Without Consistent, the call has the client's default.
 	Consistent, Reverse, KeysOnly, Report bool
 	Limit                                 int
 	PerItem                               time.Duration
@@ -161,6 +164,8 @@ type World struct {
 	// Strict halves the allowance and the client's timeout. The released client runs like this, so that a call
 	// which they only just finish is not demanded of the candidate.
 	Strict bool
+	// OneMoment says that the client's default is to show one moment, also to a run that is repeated.
+	OneMoment bool
 }
 
 // Outcome is what the program reports.

@@ -35,7 +35,7 @@ func (r *run) points(ctx context.Context) error {
 		case 3:
 			err = r.swap(ctx, model, key, other, value)
 		case 4:
-			err = r.getAtomic(ctx, model, key, other)
+			err = r.getTogether(ctx, model, i%2 == 0, key, other)
 		case 5:
 			err = r.expire(ctx, model, key)
 		}
@@ -85,10 +85,17 @@ func (r *run) swap(ctx context.Context, model map[string][]byte, key, other stri
 	return nil
 }
 
-func (r *run) getAtomic(ctx context.Context, model map[string][]byte, keys ...string) error {
+// getTogether reads the busy keys too, with GetAtomic or GetMany.
+func (r *run) getTogether(ctx context.Context, model map[string][]byte, atomic bool, keys ...string) error {
 	r.oldest = r.world.Generation()
 	r.generation = 0
-	results, err := r.kv.GetAtomic(ctx, append(keys, r.busy...))
+	var results []client.GetResult
+	var err error
+	if atomic {
+		results, err = r.kv.GetAtomic(ctx, append(keys, r.busy...))
+	} else {
+		results, err = r.kv.GetMany(ctx, append(keys, r.busy...))
+	}
 	if err != nil {
 		return err
 	}
@@ -98,7 +105,7 @@ func (r *run) getAtomic(ctx context.Context, model map[string][]byte, keys ...st
 		}
 	}
 	for _, result := range results[len(keys):] {
-		r.checkBusy(result.Item, true)
+		r.checkBusy(result.Item, atomic)
 	}
 	return nil
 }
@@ -114,5 +121,5 @@ func (r *run) expire(ctx context.Context, model map[string][]byte, key string) e
 	}
 	delete(model, key)
 	time.Sleep(2 * ttl)
-	return r.getAtomic(ctx, model, key)
+	return r.getTogether(ctx, model, true, key)
 }

@@ -140,7 +140,7 @@ func (r *run) checkBusy(item client.Item, oneMoment bool) {
 	switch {
 	case err != nil || generation < r.oldest || generation > r.world.Generation()+1:
 		r.complain("%s is %.20q, but the call has seen only generations %d to %d", item.Key, item.Value, r.oldest, r.world.Generation()+1)
-	case oneMoment && r.generation != 0 && generation != r.generation:
+	case (oneMoment || r.world.OneMoment) && r.generation != 0 && generation != r.generation:
 		r.complain("%s has generation %d, and another key had %d", item.Key, generation, r.generation)
 	}
 	r.generation = generation

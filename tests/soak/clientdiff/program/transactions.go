@@ -43,42 +43,68 @@ func (r *run) update(ctx context.Context) error {
 	return nil
 }
 
-// body is one run. Only the last run counts, which shows a moment after the end of the run before it.
+// body is one run. The last run shows a moment after the end of the run before it. Only a client that
+// promises one moment to every run is blamed for the earlier ones.
 func (r *run) body(tx *client.Tx, notBefore *time.Time) error {
 	defer func() { *notBefore = time.Now() }()
+	earlier := r.wrong
 	r.begin(r.oldest)
+	if r.world.OneMoment {
+		r.wrong = earlier
+	}
 	time.Sleep(r.WorkFirst)
 	for _, step := range r.Steps {
-		served, err := r.read(tx, step.Read, *notBefore)
+		served, err := r.read(tx, step, *notBefore)
 		if err != nil {
 			return err
 		}
 		r.step(served)
-		time.Sleep(step.Work)
+		if step.Read != plan.GetEachBusy {
+			time.Sleep(step.Work)
+		}
 	}
 	return nil
 }
 
-func (r *run) read(tx *client.Tx, read plan.Read, notBefore time.Time) (served client.Served, _ error) {
-	switch read {
-	case plan.GetBusy:
-		item, err := tx.Get(r.busy[0])
+// getBusy gets keys one by one, and works for so long in all.
+func (r *run) getBusy(tx *client.Tx, keys []string, work time.Duration) (served client.Served, _ error) {
+	for _, key := range keys {
+		item, err := tx.Get(key)
+		if err != nil {
+			return served, err
+		}
 		r.checkBusy(item, true)
-		return item.Served, err
+		served = item.Served
+		time.Sleep(work / time.Duration(len(keys)))
+	}
+	return served, nil
+}
+
+func (r *run) read(tx *client.Tx, step plan.Step, notBefore time.Time) (served client.Served, _ error) {
+	switch step.Read {
+	case plan.GetBusy:
+		return r.getBusy(tx, r.busy[:1], 0)
+	case plan.GetEachBusy:
+		return r.getBusy(tx, r.busy, step.Work)
 	case plan.GetManyBusy:
 		results, err := tx.GetMany(r.busy...)
+		if err != nil {
+			return served, err
+		}
 		for _, result := range results {
 			r.checkBusy(result.Item, true)
 			served = result.Item.Served
 		}
-		return served, err
+		return served, nil
 	case plan.GetQuiet:
 		index := 1
 		for slices.Contains(r.busy, plan.Key(index)) {
 			index++
 		}
 		item, err := tx.Get(plan.Key(index))
-		r.checkItem(item, index, true)
+		if err == nil {
+			r.checkItem(item, index, true)
+		}
 		return item.Served, err
 	case plan.GetSession:
 		return r.readSession(tx, notBefore)
