@@ -53,7 +53,7 @@ func (k *worker) atomicReader() reader {
 		}
 	}
 	return func(ctx context.Context, keys []string) (map[string]client.OpResult, error) {
-		results, err := k.client.GetAtomic(ctx, keys)
+		results, err := k.client.GetMany(ctx, keys)
 		return byKey(keys, results), err
 	}
 }

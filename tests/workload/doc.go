@@ -28,7 +28,7 @@
 // The workloads of CrossNames spread their keys over shards, and mix transactions with single gets
 // and writes:
 //
-//	cross-bank       bank, through Txn with CrossSlot, Update, GetAtomic and Scan
+//	cross-bank       bank, through Txn with CrossSlot, Update, GetMany and Scan
 //	cross-lists      lists, likewise
 //	cross-counters   additions to several counters at once, some of which have a TTL
 //
