@@ -105,12 +105,14 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 		case err != errStartAgain && err != errRemovedExpired:
 			return err
 		}
-		s.given, s.report.Items, s.report.position = 0, 0, start
+		s.given, s.report.Items = 0, 0
+		s.report.position = start
 		if err != errStartAgain {
 			continue
 		}
 		s.report.Restarts++
-		if failures++; failures == 1 {
+		failures++
+		if failures == 1 {
 			began = s.client.now()
 		}
 		if !hasDeadline && s.client.now()-began >= s.client.cfg.timeout {
@@ -157,7 +159,8 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 		err = read(trial)
 	}
 	trial.releaseSubstitutes()
-	s.given, s.expiredBy, s.removed = trial.given, trial.expiredBy, trial.removed
+	s.given = trial.given
+	s.expiredBy, s.removed = trial.expiredBy, trial.removed
 	switch {
 	case s.ofSnapshot:
 		s.report.position.kept = nil // At would read them beyond the keys that were checked
@@ -219,7 +222,8 @@ func (s *scan) narrowToLimit() {
 		}
 	}
 	slices.Sort(names)
-	if names = slices.Compact(names); s.reverse {
+	names = slices.Compact(names)
+	if s.reverse {
 		slices.Reverse(names)
 	}
 	if uint64(len(names)) < s.limit {

@@ -20,9 +20,10 @@ const (
 
 // mayBeSmall reports whether key order is worth trying. Without bounds, slot order needs no seeks.
 // A scan that is divided by slots would repeat the attempt for every part, and a later page already
-// knows its result.
+// knows its result. The attempt keeps no snapshot, which a page with a limit may need for the next.
 func (s *scan) mayBeSmall() bool {
-	return s.bySlot && s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
+	paged := s.limit != 0 && s.keep != kvv1.Keep_KEEP_UNSPECIFIED
+	return s.bySlot && !paged && s.missing == nil && (s.keys.from != "" || s.keys.to != "") &&
 		s.keys.arc().Len() == shardmap.Slots && s.startAfter == ""
 }
 

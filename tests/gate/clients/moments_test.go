@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/node/data/rangecheck"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -59,7 +59,7 @@ func scannedKeys(items iter.Seq2[client.Item, error]) (keys []string, _ error) {
 	return keys, nil
 }
 
-func countChecks(c *nodetest.Cluster, verdict rangecheck.Verdict) (n uint64) {
+func countChecks(c *nodetest.Cluster, verdict kvv1.CheckVerdict) (n uint64) {
 	for _, s := range c.Servers {
 		n += s.Node().Parts().KV.RangeChecks().Count(verdict)
 	}
@@ -86,7 +86,7 @@ func TestRG2_OneShardNeedsNoCheck(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if n := countChecks(c, rangecheck.Unchanged) + countChecks(c, rangecheck.Changed); n > 0 {
+		if n := countChecks(c, kvv1.CheckVerdict_CHECK_VERDICT_UNCHANGED) + countChecks(c, kvv1.CheckVerdict_CHECK_VERDICT_CHANGED); n > 0 {
 			t.Errorf("the nodes have made %d checks", n)
 		}
 	})
@@ -96,7 +96,8 @@ func TestRG2_OneShardNeedsNoCheck(t *testing.T) {
 func TestRG2_OneShardShowsNoPutWithoutAnEarlierTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Shards: 1, Latency: 3 * time.Millisecond})
-		app, ctx, rng := openApplication(t, c), t.Context(), nodetest.Rand(1)
+		app, ctx := openApplication(t, c), t.Context()
+		rng := nodetest.Rand(1)
 		app.put("source", "0")
 		app.put("copy", "0")
 		raise := func(i int) error {
@@ -110,9 +111,10 @@ func TestRG2_OneShardShowsNoPutWithoutAnEarlierTransaction(t *testing.T) {
 			var report client.ScanReport
 			var read client.Item
 			for item, err := range app.Scan(ctx, client.Key("source"), client.WithReport(&report)) {
-				if read = item; err != nil {
+				if err != nil {
 					return err
 				}
+				read = item
 			}
 			r, err := app.Txn().If(client.Unchanged(client.Key("source"), report.Token())).
 				Then(client.OpPut("copy", read.Value)).Commit(ctx, client.CrossSlot())
@@ -206,12 +208,12 @@ func TestRG4_KeysBeyondALimitDoNotWait(t *testing.T) {
 			}
 			defer repeatMeanwhile(t, app.renames("d/x"), app.renames("d/y"), app.renames("d/z"))()
 			for range 10 {
-				before := countChecks(c, rangecheck.Changed)
+				before := countChecks(c, kvv1.CheckVerdict_CHECK_VERDICT_CHANGED)
 				keys, err := scannedKeys(app.Scan(t.Context(), busyDir, client.Limit(10)))
 				if len(keys) != 10 || keys[9] != "d/a9" || err != nil {
 					t.Fatalf("scanned %q: %v", keys, err)
 				}
-				if failed := countChecks(c, rangecheck.Changed) - before; failed > 1 { // a node first checks the whole range
+				if failed := countChecks(c, kvv1.CheckVerdict_CHECK_VERDICT_CHANGED) - before; failed > 1 { // a node first checks the whole range
 					t.Fatalf("%d checks have failed with %d nodes", failed, nodes)
 				}
 			}
