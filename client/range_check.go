@@ -54,7 +54,7 @@ func (k Keys) checkPosition(v verb, t Token) *Error {
 	return badToken(v.String(), "the token is not the position of a scan of these keys; take it from the report of such a scan")
 }
 
-// routingSlot spreads checks over the nodes, and sends all holds on a range to the same one.
+// routingSlot sends all holds on a range to the same node.
 func routingSlot(r *kvv1.KeyRange) shardmap.Slot {
 	return shardmap.Slot(r.Slots.From + uint32(shardmap.SlotOf(r.From))%(r.Slots.To-r.Slots.From))
 }
@@ -87,7 +87,9 @@ func (c *Client) sendCheck(ctx context.Context, v verb, req *kvv1.CheckRequest) 
 	ranges := req.Ranges
 	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	retry := newStreamRetry(c, v, routingSlot(ranges[0]), replicaLeader)
+	slots := ranges[0].Slots
+	anySlot := uint64(slots.From) + c.random.below(uint64(slots.To-slots.From)) // so that all nodes share the work
+	retry := newStreamRetry(c, v, shardmap.Slot(anySlot), replicaLeader)
 	for {
 		service, _, err := retry.connect(ctx)
 		if err != nil {

@@ -222,7 +222,8 @@ func TestAScanReadsAboutWhatItsLoopConsumes(t *testing.T) {
 					break
 				}
 			}
-			if report.Items != c.consume || report.Examined > c.examined || report.Streams != 1 {
+			streams := 1 + int(c.pause/time.Minute) // a node ends a stream that nobody reads
+			if report.Items != c.consume || report.Examined > c.examined || report.Streams != streams || report.Checks != 1 {
 				t.Errorf("%+v: %+v", c, report)
 			}
 		}

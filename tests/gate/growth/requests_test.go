@@ -131,8 +131,8 @@ func (c *cluster) watchedPut(kv *client.Client, value []byte) func(int) error {
 
 func TestRangesAskOneNodeOfEachCopysetInTurn(t *testing.T) {
 	const nodes, requests, peersInSet = 9, 90, 2
-	// A transaction reads its range, and then checks it.
-	rounds := map[string]float64{"listing": 1, "transaction with a range": 2}
+	// A listing reads its range, and then checks it. A transaction checks it again when it commits.
+	rounds := map[string]float64{"listing": 2, "transaction with a range": 3}
 	withCluster(t, nodes, 0, nil, func(c *cluster) {
 		for _, r := range c.requests() {
 			if rounds[r.name] == 0 {
