@@ -30,10 +30,7 @@ func (s *scan) removeExpired() error {
 		return err
 	}
 	s.removed, s.expiredBy = keys[0], cmp.Or(s.expiredBy, s.position.expiredBy)
-	switch {
-	case !s.at.IsZero(): // the removal is a change since that moment, so its run cannot commit
-		return nil
-	case s.consistent && len(s.last) == 0:
+	if s.consistent && len(s.last) == 0 {
 		return errRemovedExpired
 	}
 	return errScanRest

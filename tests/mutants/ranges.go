@@ -11,7 +11,7 @@ var ranges = []Mutant{
 	{
 		Name:  "check-on-a-lagging-replica",
 		Bug:   "A replica answers a check without becoming current (RG1).",
-		Edits: []Edit{{File: "node/data/rangecheck/replica.go", Old: "if req.oneView {", New: "if len(req.Conditions) > 0 {"}},
+		Edits: []Edit{{File: "node/data/rangecheck/replica.go", Old: "if req.viewed != nil {", New: "if len(req.Conditions) > 0 {"}},
 		Suite: []string{"range-checks"},
 	},
 	{

@@ -57,9 +57,9 @@ type Request struct {
 	// Until is the Window of an earlier check. In its slots, locks and later changes do not count.
 	Until []replica.ArcVersion
 
-	oneView    bool   // see CheckView
-	turn       uint64 // selects one of the voters of other nodes' shards
-	askLeaders bool   // rather than the fewest nodes
+	viewed     []replica.ArcVersion // of a local view whose quorums also serve the check; see CheckView
+	turn       uint64               // selects one of the voters of other nodes' shards
+	askLeaders bool                 // rather than the fewest nodes
 }
 
 // Result is the highest verdict of a check.
@@ -147,11 +147,35 @@ func (c *Checker) Check(ctx context.Context, req Request) (Result, error) {
 // CheckView checks a range against a linearizable view of all its slots that was just opened here. A
 // single shard has shown a quorum for that view, and need not do so again.
 func (c *Checker) CheckView(ctx context.Context, keys keyrange.Range, view *replica.NodeViewInfo) (Result, error) {
-	since := make([]replica.ArcVersion, len(view.Parts))
-	for i, part := range view.Parts {
-		since[i] = replica.ArcVersion{Arc: part.Slots, Version: view.Versions[i]}
+	since := versionsOfParts(view, view.Versions)
+	req := Request{Conditions: []Condition{{Range: keys, Since: since}}, LockWait: locks.MaxWait}
+	if len(since) == 1 {
+		req.viewed = since
+	} else if c.isQuietAroundView(ctx, keys, view) {
+		c.verdicts[Unchanged].Add(1)
+		return Result{Verdict: Unchanged}, nil
 	}
-	return c.Check(ctx, Request{Conditions: []Condition{{Range: keys, Since: since}}, LockWait: locks.MaxWait, oneView: len(since) == 1})
+	return c.Check(ctx, req)
+}
+
+// isQuietAroundView reports whether a range has been unchanged since before its replicas were made current for
+// the view. Their quorums then serve the check too, and the view shows the moment when it asked for them.
+func (c *Checker) isQuietAroundView(ctx context.Context, keys keyrange.Range, view *replica.NodeViewInfo) bool {
+	if len(view.Earlier) != len(view.Parts) {
+		return false
+	}
+	req := &Request{Conditions: []Condition{{Range: keys, Since: versionsOfParts(view, view.Earlier)}}, viewed: versionsOfParts(view, view.Versions)}
+	res, err := c.checkReplicas(ctx, req, []shardmap.Arc{keys.Slots})
+	sameSlots := func(a, b replica.ArcVersion) bool { return a.Arc == b.Arc }
+	return err == nil && res.Verdict == Unchanged && slices.EqualFunc(res.checked, req.viewed, sameSlots)
+}
+
+func versionsOfParts(view *replica.NodeViewInfo, versions []uint64) []replica.ArcVersion {
+	all := make([]replica.ArcVersion, len(view.Parts))
+	for i, part := range view.Parts {
+		all[i] = replica.ArcVersion{Arc: part.Slots, Version: versions[i]}
+	}
+	return all
 }
 
 // Count returns how many checks have had a verdict. That of errors is zero.

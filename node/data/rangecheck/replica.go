@@ -47,8 +47,8 @@ type localCheck struct {
 // checkReplicas checks as many of the slots as it can. The error says why it has left some out.
 func (c *Checker) checkReplicas(ctx context.Context, req *Request, slots []shardmap.Arc) (res Result, refusal error) {
 	spec := &replica.NodeReadSpec{Slots: slots}
-	if req.oneView { // a view can be ahead of the lock table
-		spec.Level, spec.MinVersions = replica.Session, req.Conditions[0].Since
+	if req.viewed != nil { // a view can be ahead of the lock table
+		spec.Level, spec.MinVersions = replica.Session, req.viewed
 	}
 	replicas, err := c.opts.CurrentReplicas(ctx, spec)
 	if err != nil {

@@ -35,7 +35,7 @@ type share struct {
 
 // round has each slot of the conditions checked once.
 func (c *Checker) round(ctx context.Context, req *Request) (Result, error) {
-	if req.oneView { // the replica that has the view needs no quorum
+	if req.viewed != nil { // the replica that has the view needs no quorum
 		return c.checkShare(ctx, req, share{node: c.opts.Self, slots: []shardmap.Arc{req.Conditions[0].Slots}}, nil)
 	}
 	req.turn = c.turns.Add(1)

@@ -40,6 +40,8 @@ type NodeViewInfo struct {
 	Parts    []scan.Part // sorted
 	Versions []uint64    // for each part, its shard's last version in the view
 	Refused  []Refusal   // sorted
+	// Earlier has, for each part, a version from before the replica was made current. It may be nil.
+	Earlier []uint64
 	// Served is the weakest way in which a part was served.
 	Served ServedBy
 	Locked map[string]bool // keys that transactions hold, which do not expire meanwhile

@@ -24,10 +24,11 @@ const nodeReadWait = 500 * time.Millisecond
 
 // share is the part that one replica has in a view of the node.
 type share struct {
-	group *group.Group
-	arc   shardmap.Arc // the replica's when the read arrived
-	epoch uint64       // of that arc
-	err   error        // why the view leaves the replica out
+	group   *group.Group
+	arc     shardmap.Arc // the replica's when the read arrived
+	epoch   uint64       // of that arc
+	earlier uint64       // its version then
+	err     error        // why the view leaves the replica out
 
 	served  replica.ServedBy
 	now     uint64 // shard time
@@ -42,10 +43,11 @@ func (s *Service) sharesOf(slots []shardmap.Arc, usable func(*shardmap.Record) b
 	groups := s.opts.Groups()
 	shares := make([]share, 0, min(len(groups), int(slots[len(slots)-1].To-slots[0].From)))
 	for _, g := range groups {
-		rec := &g.Applied().Current().Record
+		current := g.Applied().Current()
+		rec := &current.Record
 		i := sort.Search(len(slots), func(i int) bool { return slots[i].To > rec.Arc.From })
 		if g.Shard() != shardmap.SystemShard && i < len(slots) && slots[i].From < rec.Arc.To && usable(rec) {
-			shares = append(shares, share{group: g, arc: rec.Arc, epoch: rec.ArcEpoch, err: g.Role().ServesNobody(), served: replica.ByReplica})
+			shares = append(shares, share{group: g, arc: rec.Arc, epoch: rec.ArcEpoch, earlier: current.Version, err: g.Role().ServesNobody(), served: replica.ByReplica})
 		}
 	}
 	slices.SortFunc(shares, func(a, b share) int { return cmp.Compare(a.arc.From, b.arc.From) })

@@ -212,6 +212,7 @@ func (sh *share) addTo(info *replica.NodeViewInfo, slots shardmap.Arc) {
 		return
 	}
 	info.Parts, info.Versions = append(info.Parts, scan.Part{Slots: slots, Now: sh.now}), append(info.Versions, sh.version)
+	info.Earlier = append(info.Earlier, sh.earlier)
 	info.Served = max(info.Served, sh.served)
 }
 

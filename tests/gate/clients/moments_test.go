@@ -155,6 +155,26 @@ func TestRG2_OneShardShowsNoPutWithoutAnEarlierTransaction(t *testing.T) {
 	})
 }
 
+func TestRG2_AQuietRangeOnOneNodeTakesOneRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app := openApplication(t, nodetest.Start(t, nodetest.Options{Shards: 6, Latency: 10 * time.Millisecond}))
+		defer repeatMeanwhile(t, app.renames("e/"))()
+		timeOf := func(opts ...client.ScanOption) time.Duration {
+			began := time.Now()
+			for range 20 {
+				if _, err := scannedKeys(app.Scan(t.Context(), busyDir, opts...)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			return time.Since(began)
+		}
+		timeOf() // connects
+		if piecewise, whole := timeOf(client.Piecewise()), timeOf(); whole > piecewise*6/5 {
+			t.Errorf("scans have taken %v, and piecewise ones %v", whole, piecewise)
+		}
+	})
+}
+
 func TestRG2_SlotOrderShowsOneMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 5, Shards: 6, Latency: time.Millisecond})
