@@ -33,7 +33,6 @@ type Client struct {
 	leases    *leaseState      // nil: none
 	keeper    keeper
 	turns     turns.Table   // of Update
-	openings  openings      // of Snapshot
 	together  atomic.Uint64 // numbers the rounds of gets that should show one moment
 	firstPage scanpool.FirstPage
 	drivers   sync.Pool // of *driver, for calls with one key; channels and timers stay within one synctest bubble

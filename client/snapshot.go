@@ -27,10 +27,8 @@ type Snapshot struct {
 	at         Token
 	selections []Keys
 	checked    keyrange.Set
-	// users counts the open Snapshots that share the nodes' snapshots. It is nil after ResumeSnapshot.
-	users  *atomic.Int64
-	shared bool // several calls have had these snapshots
-	closed atomic.Bool
+	shared     bool // its token is from release 0.8.0, which has given other calls the same snapshots
+	closed     atomic.Bool
 }
 
 // Snapshot opens a snapshot of the selected keys at a moment during the call. Each later read must lie
@@ -39,8 +37,7 @@ type Snapshot struct {
 //	snap, err := c.Snapshot(ctx, client.Prefix("user/"), client.Key("config"))
 //
 // If the keys keep changing while the snapshot is opened, their writers wait briefly, so select no more
-// than you need. Writers never wait for an open snapshot. Concurrent calls with equal selections share
-// their work. ctx applies only to the opening.
+// than you need. Writers never wait for an open snapshot. ctx applies only to the opening.
 func (c *Client) Snapshot(ctx context.Context, selections ...Keys) (_ *Snapshot, err error) {
 	ctx, t := c.trace(ctx, verbSnapshot, len(selections))
 	defer t.end(nil, &err)
@@ -64,7 +61,11 @@ func (c *Client) Snapshot(ctx context.Context, selections ...Keys) (_ *Snapshot,
 	if len(ranges) == 0 {
 		return &Snapshot{client: c}, nil
 	}
-	return c.openings.join(ctx, c, ranges)
+	m, err := c.openSelections(ctx, ranges)
+	if err != nil {
+		return nil, err
+	}
+	return &Snapshot{client: c, at: m.token, selections: ranges, checked: m.checked}, nil
 }
 
 // awaitMap connects if the client has no shard map yet.
@@ -165,18 +166,16 @@ func (s *Snapshot) admit(v verb, keys Keys) error {
 	return nil
 }
 
-// Close frees the snapshot on the nodes, also for all that have its token, unless other calls of
-// [Client.Snapshot] may still share it. Later reads through s fail with [ErrSnapshotGone], and calling
-// Close again has no effect. An error only means that a node was not reached within a second, and so keeps its
-// part until that expires.
+// Close frees the snapshot on the nodes, also for all that have its token. Later reads through s fail
+// with [ErrSnapshotGone], and calling Close again has no effect. An error only means that a node was not
+// reached within a second, and so keeps its part until that expires.
 func (s *Snapshot) Close() error {
-	if s.closed.Swap(true) || s.users != nil && s.users.Add(-1) > 0 {
+	if s.closed.Swap(true) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), snapshotCloseTimeout)
 	defer cancel()
-	mayBeInUse := s.shared && s.users == nil
-	if err := s.client.sendRelease(ctx, s.at.kept, mayBeInUse); err != nil {
+	if err := s.client.sendRelease(ctx, s.at.kept, s.shared); err != nil {
 		return &Error{Op: "close snapshot", Kind: ErrUnavailable, Err: fmt.Errorf("%v; the node drops the snapshot within five minutes", err)}
 	}
 	return nil

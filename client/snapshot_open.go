@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -49,6 +50,42 @@ type opening struct {
 	window  bool           // other ranges will be read too
 	// since, if it is set, is an earlier moment that the snapshots must show. They need not all be kept.
 	since Token
+}
+
+// openSelections tries until the keys pass their check, under a hold if they keep changing.
+func (c *Client) openSelections(ctx context.Context, ranges []Keys) (*moment, error) {
+	o := opening{client: c, verb: verbSnapshot, ranges: ranges}
+	var hold holding
+	defer hold.release()
+	for changes := 0; ; {
+		if changes >= failuresBeforeHold {
+			hold.await(ctx, c, o.verb, 0, func() *kvv1.HoldRequest {
+				req := c.holdRequest(o.verb, ranges, nil, "")
+				req.OnBehalfOf = clienthooks.ActingUser(ctx)
+				return req
+			})
+		}
+		o.slots = c.shardsOf(ranges)
+		if len(ranges) == 1 { // a node with just these slots can check them at once
+			o.slots = []shardmap.Arc{ranges[0].arc()}
+		}
+		m, err := o.try(ctx)
+		hold.releaseIfGranted()
+		notKept, refused := errors.AsType[*notKeptError](err)
+		switch {
+		case errors.Is(err, errRangeChanged):
+			changes++
+		case refused && !slices.Contains(o.avoid, notKept.node):
+			o.avoid = append(o.avoid, notKept.node)
+		case refused:
+			return nil, &Error{Op: o.verb.String(), Kind: ErrOverloaded, Err: fmt.Errorf("%w; retry later, or use a scan", notKept)}
+		case changes > 0 && errors.Is(err, ErrTimeout):
+			return nil, &Error{Op: o.verb.String(), Kind: ErrTimeout, Err: fmt.Errorf(
+				"the keys changed during %d of the tries to open the snapshot; allow more time, or select fewer keys; the last try: %w", changes, err)}
+		default:
+			return m, err
+		}
+	}
 }
 
 // try opens snapshots and checks the ranges once. Its own errors are errRangeChanged and *notKeptError.

@@ -6,19 +6,16 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/kvtest"
-	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -138,94 +135,6 @@ func TestADamagedSnapshotTokenIsRefused(t *testing.T) {
 				t.Fatalf("%s: %v", damaged, err)
 			}
 		}
-	}
-}
-
-// afterChecks calls a function whenever the response of a range check has arrived.
-func afterChecks(f func()) client.Option {
-	return client.WithDialOptions(grpc.WithChainUnaryInterceptor(
-		func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-			err := call(ctx, method, req, reply, cc, opts...)
-			if _, isCheck := req.(*kvv1.CheckRequest); isCheck {
-				f()
-			}
-			return err
-		}))
-}
-
-func TestRG8_CallsShareOnlyAnOpeningThatBeganAfterThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var checks atomic.Int64
-		c := kvtest.NewServer(t).Client(afterChecks(func() {
-			checks.Add(1)
-			time.Sleep(time.Second)
-		}))
-		mustPut(t, c, "k", "old")
-		snaps := make([]*client.Snapshot, 10)
-		var calls sync.WaitGroup
-		for i := range snaps {
-			calls.Go(func() { snaps[i] = openSnapshot(t, c, client.Key("k"), client.Key("l")) })
-			if i == 0 {
-				synctest.Wait()
-				mustPut(t, c, "k", "new")
-			}
-		}
-		impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		defer cancel()
-		if _, err := c.Snapshot(impatient, client.Key("k"), client.Key("l")); !errors.Is(err, client.ErrTimeout) {
-			t.Errorf("a call with a short deadline: %v", err)
-		}
-		calls.Wait()
-		mustPut(t, c, "k", "newer")
-		resumed, err := c.ResumeSnapshot(t.Context(), snaps[1].Token())
-		if err != nil || resumed.Close() != nil {
-			t.Fatal(err)
-		}
-		var values []string
-		for _, snap := range snaps {
-			item, err := snap.Get(t.Context(), "k") // although others that share it have been closed
-			if err := errors.Join(err, snap.Close()); err != nil {
-				t.Fatal(err)
-			}
-			values = append(values, string(item.Value))
-		}
-		if got := strings.Join(values, ""); got != "old"+strings.Repeat("new", 9) || checks.Load() != 2 {
-			t.Errorf("%d openings have shown %s", checks.Load(), got)
-		}
-		resumed, _ = c.ResumeSnapshot(t.Context(), snaps[1].Token()) // it has succeeded above
-		if _, err := resumed.Get(t.Context(), "k"); !errors.Is(err, client.ErrSnapshotGone) {
-			t.Errorf("after the last Close: %v", err)
-		}
-	})
-}
-
-func TestRG8_CallsOfDifferentUsersShareNoOpening(t *testing.T) {
-	for name, as := range map[string]func(context.Context, string) context.Context{
-		"acting user": clienthooks.OnBehalfOf,
-		"metadata": func(ctx context.Context, user string) context.Context {
-			return metadata.AppendToOutgoingContext(ctx, "user", user)
-		},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			var checks atomic.Int64
-			c := kvtest.NewServer(t).Client(afterChecks(func() {
-				checks.Add(1)
-				time.Sleep(time.Second)
-			}))
-			var calls sync.WaitGroup
-			for _, user := range []string{"ann", "bob", "eve"} {
-				calls.Go(func() {
-					if _, err := c.Snapshot(as(t.Context(), user), client.Key("k"), client.Key("l")); err != nil {
-						t.Error(err)
-					}
-				})
-				synctest.Wait()
-			}
-			calls.Wait()
-			if checks.Load() != 3 {
-				t.Errorf("%s: three users have had %d openings", name, checks.Load())
-			}
-		})
 	}
 }
 

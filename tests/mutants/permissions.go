@@ -259,12 +259,6 @@ var permissions = []Mutant{
 		Suite: []string{"range-snapshots"},
 	},
 	{
-		Name:  "users-share-an-opening",
-		Bug:   "A port gives one user the snapshot that it has opened for another (RG8).",
-		Edits: []Edit{{File: "client/snapshot_share.go", Old: ", user: clienthooks.ActingUser(ctx)}", New: ", user: clienthooks.ActingUser(context.Background())}"}},
-		Suite: []string{"snapshot-reads"},
-	},
-	{
 		Name: "rebuilt-access-is-open",
 		Bug:  "A rebuilt system shard has an empty access table, which admits everybody.",
 		Edits: []Edit{{

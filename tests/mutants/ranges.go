@@ -93,12 +93,6 @@ var ranges = []Mutant{
 		Suite: []string{"several-views"},
 	},
 	{
-		Name:  "late-call-shares-an-opening",
-		Bug:   "A Snapshot misses a write that was acknowledged before its call (RG8).",
-		Edits: []Edit{{File: "client/snapshot_share.go", Old: "all.deliver(o, calls, m, err)", New: "all.deliver(o, append(calls[:0], all.waiting(o)...), m, err)"}},
-		Suite: []string{"snapshot-reads"},
-	},
-	{
 		Name:  "written-key-joins-the-moment",
 		Bug:   "A transaction sees a key that was written after its moment (RG9).",
 		Edits: []Edit{{File: "client/versions.go", Old: "return since <= version && ", New: "return since+version > 0 && "}},

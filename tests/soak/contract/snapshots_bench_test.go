@@ -16,7 +16,7 @@ const (
 )
 
 // snapshots measures what writers keep of their rate beside snapshots of their range. The snapshots are
-// evenly spaced, because simultaneous ones would share their openings.
+// evenly spaced, because simultaneous ones would share their holds.
 func (b rangeBench) snapshots(readers []*client.Client, write func(prefix string, n int) error) {
 	var abandoned []*client.Snapshot
 	prepare := func(prefix string, abandon int) {
