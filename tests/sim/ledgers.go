@@ -34,7 +34,7 @@ func (s *ledgerState) between(from, to string) []string {
 // ledger is the keys with one prefix. Only its writer may use its states until the scenario has ended.
 type ledger struct {
 	prefix string
-	// expires says that its keys have TTLs. Shards share no clock, so a read may judge an expiration at
+	// expires says that its keys have TTLs. Shards share no clock, so a read may decide an expiration at
 	// another time during its call than the moment that it shows of the other ledgers.
 	expires bool
 	states  []*ledgerState
