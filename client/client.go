@@ -117,6 +117,7 @@ func parseTarget(target string) ([]string, error) {
 // 3 seconds for that. If it fails, Close returns the error and the keys expire after their TTL.
 func (c *Client) Close() error {
 	err := c.keeper.close()
+	c.sendLastUses()
 	c.life.Lock()
 	first := !c.life.ended
 	if first {

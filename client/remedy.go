@@ -52,7 +52,9 @@ type runFacts struct {
 func chooseRemedy(run runFacts) remedy {
 	tooSlow := run.slowRuns >= slowRunsBeforeGivingUp // writers would wait in vain
 	// The other remedies protect only keys that a run has named. One that they have not helped may need hundreds more.
-	keepsEndingEarly := run.cutShort > 2 || run.cutShort > 1 && !run.scanned || run.cutShort > 0 && run.long
+	// An Update that has scanned cannot commit from snapshots, so they cost it a whole run.
+	mayFinish := run.view || !run.scanned
+	keepsEndingEarly := run.cutShort > 2 || run.cutShort > 1 && !run.scanned || run.cutShort > 0 && run.long && mayFinish
 	switch {
 	case run.snapshots && (keepsEndingEarly || run.view && (run.scanned || run.large)):
 		return remedySnapshots

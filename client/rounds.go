@@ -50,7 +50,15 @@ func (r *rounds) settle(ctx context.Context, items []Item) ([]Item, error) {
 			return locked, err
 		}
 	}
-	return r.readSnapshot(ctx, items)
+	settled, err := r.readSnapshot(ctx, items)
+	for errors.Is(err, ErrOverloaded) { // nodes with low disks keep no snapshots
+		again, calls, getErr := r.get(ctx, items)
+		if getErr != nil || showOneMoment(calls) {
+			return again, getErr
+		}
+		items = again
+	}
+	return settled, err
 }
 
 // mayLock reports whether the cluster is known to accept a transaction on these keys.

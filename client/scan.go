@@ -31,6 +31,7 @@ type scanConfig struct {
 	startAfter string
 	paged      bool // StartAfter was given, possibly with an empty key
 
+	inTx       bool
 	stated     bool // Consistent was given
 	forCheck   bool // it is consistent, or part of a transaction
 	consistent bool // it shows one moment
@@ -38,10 +39,10 @@ type scanConfig struct {
 	ofSnapshot bool          // at belongs to a Snapshot
 	maxSilence time.Duration // with a silent node, if it is not the usual; see pin
 	keep       kvv1.Keep
+	avoid      []*conn // nodes that could keep no snapshot for an earlier try
 
 	expiredBy      uint64 // the shard time by which it hides expired keys, unless that is the present
 	removesExpired bool   // see scan_expired.go
-	removed        string // the first of the keys that it has last had removed
 }
 
 type scanOption func(c *scanConfig)

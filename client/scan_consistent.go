@@ -37,6 +37,12 @@ func (c *scanConfig) readFrom(at Token) {
 // errStartAgain ends a try that has returned nothing yet.
 var errStartAgain = errors.New("the range has changed while the scan was starting")
 
+// errNotKept ends a try that has returned nothing yet, and that another node could protect from later writes.
+var errNotKept = errors.New("a node could not keep the scan's snapshot")
+
+// maxAvoided bounds the further tries of a scan in a cluster whose disks are all low.
+const maxAvoided = 2
+
 // errNoSlotOrder ends a try that has met a node of release 0.8.0.
 var errNoSlotOrder = errors.New("a node of an older release cannot read in slot order at one moment; upgrade it, or pass Piecewise or ByKey")
 
@@ -60,19 +66,18 @@ type snapshot struct {
 
 // chooseMoment decides from the options whether the scan shows one moment, and refuses those that conflict.
 func (s *scan) chooseMoment() *Error {
-	inTx := s.forCheck
 	if s.isPiecewise() || s.missing != nil || s.verb == verbDeleteRange {
-		if inTx || s.consistent || s.stated {
+		if s.inTx || s.consistent || s.stated {
 			return invalid(s.verb.String(), "", "Piecewise, SkipUnavailable and weaker consistency levels cannot be used "+
 				"with Consistent or At, in a snapshot or in a transaction")
 		}
 		return nil
 	}
-	if inTx && s.bySlot {
+	if s.inTx && s.bySlot {
 		return invalid(s.verb.String(), "", "BySlot cannot be used in a transaction")
 	}
-	s.forCheck, s.consistent = true, s.consistent || !inTx
-	s.removesExpired, s.expiredBy = inTx && s.at.IsZero(), s.at.expiryTime()
+	s.forCheck, s.consistent = true, s.consistent || !s.inTx
+	s.removesExpired, s.expiredBy = s.removesExpired && s.at.IsZero(), s.at.expiryTime()
 	if s.at.IsZero() || !s.consistent {
 		return nil
 	}
@@ -102,7 +107,7 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 			return &Error{Op: s.verb.String(), Kind: ErrFormat, Err: err}
 		case err == errNoSlotOrder:
 			s.bySlot = false
-		case err != errStartAgain && err != errRemovedExpired:
+		case err != errStartAgain && err != errRemovedExpired && err != errNotKept:
 			return err
 		}
 		s.given, s.report.Items = 0, 0
@@ -159,8 +164,11 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 		err = read(trial)
 	}
 	trial.releaseSubstitutes()
-	s.given = trial.given
-	s.expiredBy, s.removed = trial.expiredBy, trial.removed
+	s.given, s.avoid = trial.given, trial.avoid
+	if err == errNoSlotOrder && trial.confirmed && !s.count { // it is too late for the caller to read in another way
+		err = &Error{Op: s.verb.String(), Kind: ErrUnavailable, Err: err}
+	}
+	s.expiredBy, s.removesExpired = trial.expiredBy, trial.removesExpired
 	switch {
 	case s.ofSnapshot:
 		s.report.position.kept = nil // At would read them beyond the keys that were checked
@@ -275,6 +283,10 @@ func (s *scan) confirm() error {
 func (s *scan) checkViews() (err error) {
 	if !s.consistent || s.nodeCheck == nil && !s.unchecked.Valid() {
 		return nil
+	}
+	if n := s.notKept; n != nil && !s.confirmed && s.at.IsZero() && len(s.avoid) < maxAvoided && !slices.Contains(s.avoid, n.node) {
+		s.avoid = append(slices.Clip(s.avoid), n.node)
+		return errNotKept
 	}
 	if s.unchecked.Valid() && !s.confirmed && s.endsAtLimit() {
 		s.narrowToLimit()

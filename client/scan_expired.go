@@ -3,9 +3,10 @@ package client
 import (
 	"cmp"
 	"errors"
+	"slices"
 )
 
-// This file has the scan of a transaction remove the expired keys that it passes over, as a get does (EV1).
+// This file has the scan of a transaction that may write remove the expired keys that it passes over, as a get does (EV1).
 // Another transaction may have seen those keys, and only their removal keeps it from committing afterward.
 
 // errRemovedExpired ends a try that has returned nothing yet, and whose range it has just changed itself.
@@ -15,21 +16,26 @@ var errRemovedExpired = errors.New("the scan has removed expired keys")
 // time, or it might never begin on a range in which keys expire all the time.
 func (s *scan) removeExpired() error {
 	expired := s.expired
-	if len(expired) == 0 {
-		return nil
-	}
 	s.expired = nil
-	if string(expired[0]) == s.removed { // the disk is full or the cluster is a standby, so nothing commits
+	if len(expired) == 0 || !s.removesExpired {
 		return nil
 	}
 	keys := make([]string, len(expired))
 	for i, key := range expired {
 		keys[i] = string(key)
 	}
-	if _, err := s.client.GetMany(s.ctx, keys, Piecewise(), KeysOnly(), WithoutCache()); err != nil {
+	results, err := s.client.GetMany(s.ctx, keys, Piecewise(), KeysOnly(), WithoutCache())
+	if err != nil {
 		return err
 	}
-	s.removed, s.expiredBy = keys[0], cmp.Or(s.expiredBy, s.position.expiredBy)
+	s.expiredBy = cmp.Or(s.expiredBy, s.position.expiredBy)
+	remains := func(r GetResult) bool {
+		return !r.Item.Expires.IsZero() && !r.Item.Expires.After(shardInstant(s.expiredBy))
+	}
+	if slices.ContainsFunc(results, remains) { // the disk is full, so nothing commits either
+		s.removesExpired = false
+		return nil
+	}
 	if s.consistent && len(s.last) == 0 {
 		return errRemovedExpired
 	}

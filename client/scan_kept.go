@@ -172,10 +172,9 @@ func (src *scanSource) noteSnapshot(p *kvv1.NodeScanPage) (known bool) {
 		s.loss = lossAt(src.node, problem)
 	}
 	switch {
-	case !src.startsListing():
-	case id == 0:
+	case id == 0 && (src.startsListing() || !p.GetDone() && p.GetSnapshotProblem() != ""):
 		s.notKept = &notKeptError{lossAt(src.node, p.GetSnapshotProblem()), src.node}
-	default:
+	case src.startsListing():
 		node := string(src.node.name())
 		s.kept = append(s.kept, keptSnapshot{node[:min(len(node), nodePrefixBytes)], id, slices.Clone(src.slots)})
 	}

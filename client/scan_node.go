@@ -115,7 +115,7 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		Level: s.level, MaxAgeUs: s.maxAge, ForDelete: s.verb == verbDeleteRange, AnyType: s.anyType(),
 		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
-	req.ExpiredByUs, req.ListExpired = s.expiredBy, s.removesExpired
+	req.ExpiredByUs, req.ListExpired = cmp.Or(s.expiredBy, math.MaxUint64), s.removesExpired
 	if src.started && s.forCheck {
 		req.ExpiredByUs = cmp.Or(s.expiredBy, s.position.expiredBy)
 	}

@@ -63,15 +63,28 @@ func (n *conn) updateSnapshots() {
 		case <-n.ctx.Done():
 			return
 		}
-		req := n.snapshots.nextRequest()
-		if len(req.Renew)+len(req.Release) == 0 {
-			continue
-		}
 		ctx, cancel := context.WithTimeout(n.ctx, renewalTimeout)
-		if service, err := n.awaitReady(ctx); err == nil {
-			_, _ = kvv1.NewSnapshotsClient(service.channel).Update(ctx, req)
-		}
+		n.sendUses(ctx)
 		cancel()
+	}
+}
+
+func (n *conn) sendUses(ctx context.Context) {
+	req := n.snapshots.nextRequest()
+	if len(req.Renew)+len(req.Release) == 0 {
+		return
+	}
+	if service, err := n.awaitReady(ctx); err == nil {
+		_, _ = kvv1.NewSnapshotsClient(service.channel).Update(ctx, req)
+	}
+}
+
+// sendLastUses comes before the client closes. Its snapshots would otherwise delay a stop or a purge.
+func (c *Client) sendLastUses() {
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotReleaseTimeout)
+	defer cancel()
+	for _, n := range *c.topology.all.Load() {
+		n.sendUses(ctx)
 	}
 }
 

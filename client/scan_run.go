@@ -140,6 +140,11 @@ func (s *scan) countAll() error {
 			if err != nil {
 				return err
 			}
+			if len(s.heldSums) > 0 {
+				if err := s.confirm(); err != nil {
+					return err
+				}
+			}
 			s.given += n
 			if s.report.Items = s.given; s.limit != 0 && s.given >= s.limit {
 				return errStop

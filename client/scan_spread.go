@@ -27,7 +27,7 @@ func (s *scan) maySpread() bool {
 	if deadline, ok := s.ctx.Deadline(); ok {
 		left = time.Until(deadline)
 	}
-	plain := s.at.IsZero() && !s.removesExpired && s.missing == nil && s.verb != verbDeleteRange
+	plain := s.at.IsZero() && !s.inTx && s.missing == nil && s.verb != verbDeleteRange
 	return plain && left >= scanSpreadTimeLeft && s.replicas == replicaLeader && s.level <= kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/shardmap"
@@ -71,7 +72,7 @@ func (s *scan) start() error {
 	}
 	// Within one shard the route is best: it leads to the leader, which answers soonest.
 	r := t.lookup(arc.From)
-	first.routed = r == t.lookup(arc.To-1)
+	first.routed, first.tried = r == t.lookup(arc.To-1) && len(s.avoid) == 0, slices.Clip(s.avoid)
 	if first.routed {
 		first.spreadFromLeader(r)
 	}

@@ -48,6 +48,7 @@ type opening struct {
 	slots   []shardmap.Arc // at least those of the ranges
 	avoid   []*conn        // nodes to use only as a last resort
 	window  bool           // other ranges will be read too
+	unkept  bool           // nodes need not keep them
 	// since, if it is set, is an earlier moment that the snapshots must show. They need not all be kept.
 	since Token
 }
@@ -77,6 +78,8 @@ func (c *Client) openSelections(ctx context.Context, ranges []Keys) (*moment, er
 			changes++
 		case refused && !slices.Contains(o.avoid, notKept.node):
 			o.avoid = append(o.avoid, notKept.node)
+		case refused && clienthooks.AcceptsUnkept(ctx):
+			o.unkept = true
 		case refused:
 			return nil, &Error{Op: o.verb.String(), Kind: ErrOverloaded, Err: fmt.Errorf("%w; retry later, or use a scan", notKept)}
 		case changes > 0 && errors.Is(err, ErrTimeout):
@@ -105,7 +108,7 @@ func (o *opening) try(ctx context.Context) (m *moment, err error) {
 	if result != nil && result.Verdict != verdictUnchanged {
 		return nil, errRangeChanged
 	}
-	if s.notKept != nil && o.since.IsZero() {
+	if s.notKept != nil && o.since.IsZero() && !o.unkept {
 		return nil, s.notKept
 	}
 	if o.since.IsZero() && slices.Equal(s.unlocked, o.slots) {

@@ -231,7 +231,8 @@ func (a *readAhead) fetch(ctx context.Context, r *rounds, keys []string, scans [
 func (r *rounds) newScan(ctx context.Context, shape scanShape, limit int) (*scan, error) {
 	return r.client.newScan(ctx, shape.verb, shape.keys, []ScanOption{scanOption(func(c *scanConfig) {
 		c.tree, c.reverse = shape.tree, shape.reverse
-		c.keysOnly, c.forCheck = shape.keysOnly, true
+		c.keysOnly, c.inTx = shape.keysOnly, true
+		c.removesExpired = r.verb != verbView
 		c.session = r.session
 		if shape.anyType {
 			c.used |= optAnyType

@@ -241,7 +241,7 @@ func (tx *Tx) itemsToValidate(ctx context.Context, newest []Keys) []Item {
 			delete(open, shard)
 		}
 		shard, known := findRange(tx.floor.ranges, slotOf(item.Key))
-		if !known || item.Version > shard.version {
+		if !known || item.Version > shard.version || !item.Expires.IsZero() { // the history shows an expiration late
 			recent = append(recent, item)
 			delete(open, shard)
 			continue

@@ -157,7 +157,8 @@ func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 	if tx.rounds.verb != verbBegin {
 		c.maxSilence = tx.silenceTimeout()
 	}
-	c.forCheck, c.consistent = true, true
+	c.inTx, c.consistent = true, true
+	c.removesExpired = tx.rounds.verb != verbView
 	if tx.moment != nil && tx.momentHasSlots(keys) { // addScan refuses other keys
 		c.readFrom(tx.moment.token)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -64,8 +65,11 @@ func (r *runner) openMoment(ctx context.Context) error {
 	reads := r.expectedReads()
 	slotsRead := slotCount(r.client.shardsOf(selectionsOf(r.last)))
 	spans := (r.misses >= missesBeforeWidening || r.facts.long) && !r.mayNotSpan
-	if spans {
-		reads = []Keys{spanOf(reads, r.misses > missesBeforeWidening || r.facts.long)}
+	switch {
+	case spans && r.misses >= missesBeforeWidening:
+		reads = []Keys{spanOf(reads, r.misses > missesBeforeWidening)}
+	case spans:
+		reads = spansByPrefix(reads)
 	}
 	needed := r.client.shardsOf(reads)
 	if _, beyond := divideSlots(needed, r.slots); r.misses == 0 {
@@ -110,6 +114,29 @@ func (r *runner) tryMoment(ctx context.Context, o *opening, briefly bool) (err e
 	}
 	r.moment, err = o.try(ctx)
 	return err
+}
+
+// spansByPrefix widens the keys that share the first part of their names to all their siblings. One span
+// of them all could cover the whole database, and make every writer wait.
+func spansByPrefix(all []Keys) (spans []Keys) {
+	groups := make(map[string][]Keys)
+	for _, k := range all {
+		first := k.from[:max(strings.IndexAny(k.from, "/:}0123456789"), 0)]
+		groups[first] = append(groups[first], k)
+	}
+	for _, first := range slices.Sorted(maps.Keys(groups)) {
+		group := groups[first]
+		if first == "" || len(group) == 1 {
+			spans = append(spans, group...)
+			continue
+		}
+		span := spanOf(group, true)
+		if !strings.HasPrefix(span.from, first) {
+			span = Prefix(first)
+		}
+		spans = append(spans, span)
+	}
+	return spans
 }
 
 // spanOf returns the smallest range that has all the keys. With siblings, it has all that share their prefix,

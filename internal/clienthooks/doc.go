@@ -54,3 +54,14 @@ func ActingUser(ctx context.Context) string {
 	user, _ := ctx.Value(actingUserKey{}).(string)
 	return user
 }
+
+type unkeptKey struct{}
+
+// EvenIfUnkept lets Client.Snapshot succeed if no node can keep a part of it, as on low disks. Scans and counts
+// of that part then succeed for as long as their keys are unchanged.
+func EvenIfUnkept(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unkeptKey{}, true)
+}
+
+// AcceptsUnkept reports whether ctx is from EvenIfUnkept.
+func AcceptsUnkept(ctx context.Context) bool { return ctx.Value(unkeptKey{}) != nil }

@@ -147,7 +147,8 @@ type NodeScanRequest struct {
 	Elements bool         `protobuf:"varint,27,opt,name=elements,proto3" json:"elements,omitempty"`
 	Summing  *ScanSumming `protobuf:"bytes,28,opt,name=summing,proto3" json:"summing,omitempty"`
 	// If not 0, keys that expire after this shard time are shown until they are removed. Pass an earlier
-	// ServedSlots.time_us to continue that scan on the current data. A kept snapshot has its own time.
+	// ServedSlots.time_us to continue that scan on the current data, or the highest number for the present.
+	// With for_check, 0 shows all keys until they are removed. A kept snapshot has its own time.
 	ExpiredByUs uint64 `protobuf:"fixed64,29,opt,name=expired_by_us,json=expiredByUs,proto3" json:"expired_by_us,omitempty"`
 	// Asks for NodeScanPage.expired.
 	ListExpired bool `protobuf:"varint,30,opt,name=list_expired,json=listExpired,proto3" json:"list_expired,omitempty"`

@@ -234,6 +234,9 @@ func nodeReadSpec(r *kvv1.NodeScanRequest) (read replica.NodeReadSpec, err error
 	}
 	read.ReadSpec = readSpec(r.GetLevel(), 0, r.GetMaxAgeUs(), false)
 	read.ExpiredBy = r.GetExpiredByUs()
+	if r.GetForCheck() { // a client that sends no time would not have the hidden keys removed before it commits (EV1)
+		read.ExpiredBy = max(read.ExpiredBy, 1)
+	}
 	return read, checkLevel(r.GetLevel(), r.GetMaxAgeUs(), highest)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/node/ports/resp/command"
 	"github.com/ringfort/ringfort/node/ports/resp/glob"
@@ -59,7 +60,7 @@ func (c *conn) atOneMoment(ctx context.Context, keys client.Keys, arcs []shardma
 		for _, arc := range arcs {
 			selections = append(selections, keys.InSlots(arc))
 		}
-		token, err := c.opts.Executor.OpenSnapshot(ctx, selections)
+		token, err := c.opts.Executor.OpenSnapshot(clienthooks.EvenIfUnkept(ctx), selections)
 		if err != nil {
 			return err
 		}

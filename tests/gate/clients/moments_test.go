@@ -13,9 +13,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -344,4 +349,67 @@ func TestRG5_AnUpdateFinishesWhereKeysExpireAllTheTime(t *testing.T) {
 			t.Errorf("the update has seen %d keys: %v", left, err)
 		}
 	})
+}
+
+func TestRG6_AListingAvoidsANodeThatCanKeepNoSnapshot(t *testing.T) {
+	for _, shards := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c, disks := startWithQuotas(t, shards)
+			app := openApplication(t, c)
+			app.fill(2, account, "")
+			leader := slices.Index(c.Servers, c.Leader(2))
+			disks[leader].FillUp(nodetest.LowSpace - 1<<20)
+			time.Sleep(3 * time.Second) // the node measures its disk
+			for range 6 {
+				_, token, err := app.page(busyDir, client.Limit(1))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, err := app.Delete(t.Context(), account(2)); err != nil { // a low disk still takes deletes
+					t.Fatal(err)
+				}
+				if _, _, err := app.page(busyDir, client.At(token), client.StartAfter(account(0))); err != nil {
+					t.Fatalf("with %d shards: %v", shards, err)
+				}
+			}
+		})
+	}
+}
+
+func TestASnapshotThatNoNodeCanKeepServesScansOfUnchangedKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, disks := startWithQuotas(t, 3)
+		app, ctx := openApplication(t, c), t.Context()
+		app.fill(2, account, "")
+		for _, disk := range disks {
+			disk.FillUp(nodetest.LowSpace - 1<<20)
+		}
+		time.Sleep(3 * time.Second) // the nodes measure their disks
+		snap, err := app.Snapshot(clienthooks.EvenIfUnkept(ctx), busyDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n, err := snap.Count(ctx, busyDir); n != 2 || err != nil {
+			t.Errorf("counted %d: %v", n, err)
+		}
+		if _, err := app.Delete(ctx, account(1)); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := snap.Count(ctx, busyDir); !errors.Is(err, client.ErrSnapshotGone) {
+			t.Errorf("counted %d after a delete: %v", n, err)
+		}
+	})
+}
+
+func startWithQuotas(t *testing.T, shards int) (*nodetest.Cluster, []*quotafs.FS) {
+	disks := make([]*quotafs.FS, 3)
+	c := nodetest.Start(t, nodetest.Options{
+		Shards: shards,
+		Tune:   func(_ int, o *raftstore.Options) { o.LowSpaceBytes, o.BallastBytes = nodetest.LowSpace, -1 },
+		WrapDisk: func(i int, disk vfs.FS) vfs.FS {
+			disks[i], _ = quotafs.New(disk, "/data", nodetest.SmallDisk)
+			return disks[i]
+		},
+	})
+	return c, disks
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 )
@@ -103,7 +104,7 @@ func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separ
 		if how.IsPiecewise() {
 			return out.end(read(c))
 		}
-		return out.end(withOwnSnapshot(ctx, c, []client.Keys{client.Prefix(prefix)}, func(s *client.Snapshot) error { return read(s) }))
+		return out.end(withOwnSnapshot(clienthooks.EvenIfUnkept(ctx), c, []client.Keys{client.Prefix(prefix)}, func(s *client.Snapshot) error { return read(s) }))
 	})
 	return l.found, err
 }
