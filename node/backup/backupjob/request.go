@@ -52,8 +52,8 @@ func (s *requestService) CreateBackup(req *adminv1.CreateBackupRequest, stream a
 				s.j.name(), other.req.GetLocation())
 		}
 	}
-	defer s.running.Store(nil)
 	made, err := r.run(stream.Context())
+	s.running.Store(nil) // before the response, after which the caller may ask again at once
 	switch {
 	case errors.Is(err, writing.ErrKeyNeeded):
 		return kverr.New(kverr.Invalid, "%w; set %s on all nodes, or choose another location", err, EnvToKey)
