@@ -35,6 +35,7 @@ func newLeaseRig(t *testing.T, c *storetest.Cluster) leaseRig {
 	r.holder = r.Leader(3)
 	storetest.StoreOf(r.holder).SetLeaderLeases(true)
 	storetest.MustPut(t, r.holder, r.key, "old")
+	r.Agree(3) // a follower that lacks the put could not be elected
 	r.Await("a leased read", time.Second, r.leased)
 	return r
 }
