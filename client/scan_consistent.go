@@ -295,11 +295,14 @@ func (s *scan) checkViews() (err error) {
 	if s.unchecked.Valid() && !rest.nothing {
 		result, err = s.client.checkRanges(s.ctx, s.verb, rest.InSlots(s.unchecked).proto(s.report.position))
 	}
+	spared := result == s.nodeCheck && s.unlocked != nil
 	s.nodeCheck, s.unchecked = nil, shardmap.Arc{}
 	if result == nil {
 		return err
 	}
-	s.report.Checks++
+	if !spared {
+		s.report.Checks++
+	}
 	s.report.HistoryBytes += result.GetHistoryBytes()
 	switch {
 	case result.GetVerdict() == verdictUnchanged:

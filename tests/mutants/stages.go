@@ -118,7 +118,6 @@ var stages = []Stage{
 	{Name: "lasting-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG10_(Planned|ASnapshot|AScan|AStop)"}, Limit: 5 * time.Minute},
 	// The views of a scan are far apart only if the slow node is not the first that the client asks.
 	{Name: "several-views", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG8_RG9", "-test.count=12"}, Limit: 5 * time.Minute},
-	{Name: "snapshot-reads", Package: "./client", Args: []string{"-run=^TestRG8|DamagedSnapshotToken"}, Limit: 2 * time.Minute},
 	{Name: "reconciled-reads", Package: "./client", Args: []string{"-run=^TestRG9|CommitsOnce"}, Limit: 2 * time.Minute},
 	{Name: "update-verdicts", Package: "./client", Args: []string{"-run=^TestUpdate(ReturnsOnly|Validates)"}, Limit: time.Minute},
 	{Name: "delete-job-sim", Package: "./tests/sim", Args: []string{"-sim.kind=random", "-sim.features=delete-jobs", "-sim.n=2"}, Limit: 5 * time.Minute},

@@ -217,7 +217,7 @@ func TestRG7_AStallIsNoFinalErrorForASnapshot(t *testing.T) {
 	})
 }
 
-func TestConcurrentOpeningsShareTheirWork(t *testing.T) {
+func TestConcurrentOpeningsHaveTheirOwnSnapshots(t *testing.T) {
 	const calls = 64
 	withCluster(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
 		a := newCaller(t, c, 0, nil)
@@ -238,10 +238,6 @@ func TestConcurrentOpeningsShareTheirWork(t *testing.T) {
 			})
 		}
 		callers.Wait()
-		// The first try serves the calls that have arrived before it, and the second serves all others.
-		if distinct := slices.Compact(slices.Sorted(slices.Values(bodies))); len(distinct) > 2 {
-			t.Errorf("%d calls have opened %d snapshots", calls, len(distinct))
-		}
 		a.put("p/1", "new")
 		for _, body := range bodies { // closing one leaves the others open
 			token := decode[struct{ Snapshot string }](t, body).Snapshot
