@@ -343,8 +343,8 @@ bench-catchup: linux-only ## benchmark watches that read the history files (MIB=
 	$(GO) test -count=1 -v -timeout 30m ./tests/soak/catchup -catchup.mib $(or $(MIB),2048) $(DURATION:%=-catchup.duration %)
 
 .PHONY: bench-ranges
-bench-ranges: ## benchmark consistent scans and ranges in transactions on three nodes (ONLY=list|create|busy|break|full|slow|snapshot|quota ROUNDS=3 DURATION=1s)
-	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
+bench-ranges: ## benchmark scans and ranges in transactions on three nodes (SHARDS=6 ONLY=list|create|busy|break|full|slow|snapshot|quota ROUNDS=3 DURATION=1s)
+	$(GO) test -count=1 -v -timeout 60m ./tests/soak/contract -run 'TestRangeRates/($(ONLY))' $(SHARDS:%=-contract.range-shards %) -contract.bench-rounds $(or $(ROUNDS),3) $(DURATION:%=-contract.bench-duration %)
 
 .PHONY: bench-table
 bench-table: linux-only build peers-tool bin/etcd bin/etcdctl ## time every request through every interface, beside etcd and Redis; run make redis-packages first (ROWS=headline|http|pattern ROUNDS=3 DURATION=400ms KEYS=100000 BEFORE=path/to/kvnode JSON=table.json ARGS=-list)

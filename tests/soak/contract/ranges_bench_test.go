@@ -3,6 +3,7 @@ package contract
 import (
 	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"iter"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/examples/filetree/tree"
+	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
@@ -22,6 +24,8 @@ const (
 	busyKeys           = 1000
 	busyWriters        = 64
 )
+
+var rangeShards = flag.Int("contract.range-shards", 6, "the shards of TestRangeRates")
 
 // rangeBench is one comparison. The measured callers share a client, and their rivals another.
 type rangeBench struct {
@@ -35,7 +39,7 @@ func TestRangeRates(t *testing.T) {
 	if *benchRounds == 0 {
 		t.Skip("run make bench-ranges")
 	}
-	c := newCluster(t)
+	c := harness.New(t, t.TempDir(), local.Config{Nodes: 3, Shards: *rangeShards, FirstPort: firstPort})
 	measured, rival := c.Client(), c.Client()
 	spread := func(name string, part func(rangeBench)) {
 		t.Run(name+"-spread", func(t *testing.T) { part(rangeBench{t, measured, rival, ""}) })
@@ -177,6 +181,7 @@ func (b rangeBench) busyRange(write func(prefix string, n int) error) {
 	compare(b.T, b.tag, 2**benchDuration,
 		beside("writers alone", 0, 0, nil),
 		beside("one scan per second", 1, time.Second, scan),
+		beside("fifty scans per second", 5, 100*time.Millisecond, scan),
 		beside("four scanners, back to back", 4, 0, scan),
 		beside("one Update per second", 1, time.Second, update))
 }
