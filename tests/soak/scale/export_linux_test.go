@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -35,7 +37,7 @@ const (
 func TestExportOfBusyKeys(t *testing.T) {
 	needed(t, "scale-export")
 	cfg := today(t, 3, append([]string{"--cache-size", "64MiB"}, manual...)...)
-	t.Setenv("GOGC", "") // a value that speeds up builds would let the nodes' garbage count as growth
+	t.Setenv("GOGC", "") // a value that speeds up builds would let kvctl's garbage count
 	c := harness.New(t, directory(t), cfg)
 	for range 2 {
 		for _, shard := range c.DataShards() {
@@ -47,10 +49,12 @@ func TestExportOfBusyKeys(t *testing.T) {
 	transfers := startTransfers(t, kv)
 	harness.Eventually(t, "the keys are busy", time.Minute, func() bool { return transfers.Load() >= 1000 })
 
-	pids := []int{c.Node("n1").PID, c.Node("n2").PID, c.Node("n3").PID}
+	var gauges []func() uint64
 	var before []uint64
-	for _, pid := range pids {
-		before = append(before, residentBytes(pid))
+	for _, name := range []string{"n1", "n2", "n3"} {
+		address := c.Node(name).AdminAddress
+		gauges = append(gauges, func() uint64 { return liveBytes(t, address) })
+		before = append(before, liveBytes(t, address))
 	}
 	file := filepath.Join(t.TempDir(), "accounts.ndjson")
 	began, earlier := time.Now(), transfers.Load()
@@ -58,20 +62,22 @@ func TestExportOfBusyKeys(t *testing.T) {
 	if export.Cmd.Process == nil {
 		t.Fatal(export.Wait())
 	}
-	stop := sampleMemory(append(pids, export.Cmd.Process.Pid))
+	stopNodes := sampleMemory(2*time.Second, gauges...)
+	stopExport := sampleMemory(20*time.Millisecond, func() uint64 { return residentBytes(export.Cmd.Process.Pid) })
 	result := export.Wait()
-	peaks, during := stop(), transfers.Load()-earlier
+	peak, peaks := stopExport()[0], stopNodes()
+	during := transfers.Load() - earlier
 	if result.Code != 0 {
 		t.Fatal(result)
 	}
 
 	t.Logf("exported %d keys in %v beside %d transfers, with %s in kvctl",
-		*exportedKeys, time.Since(began).Round(time.Millisecond), during, humanize.IBytes(peaks[len(pids)]))
-	if peak := peaks[len(pids)]; peak == 0 || peak > maxExportMemory {
+		*exportedKeys, time.Since(began).Round(time.Millisecond), during, humanize.IBytes(peak))
+	if peak == 0 || peak > maxExportMemory {
 		t.Errorf("kvctl has used %d bytes", peak)
 	}
-	for i := range pids {
-		t.Logf("node %d had %s before, and at most %s meanwhile", i+1, humanize.IBytes(before[i]), humanize.IBytes(peaks[i]))
+	for i := range before {
+		t.Logf("node %d had a live heap of %s before, and at most %s meanwhile", i+1, humanize.IBytes(before[i]), humanize.IBytes(peaks[i]))
 		if before[i] == 0 || peaks[i] > before[i]+maxNodeGrowth {
 			t.Errorf("node %d has grown too much", i+1)
 		}
@@ -152,15 +158,15 @@ func checkAccounts(t *testing.T, name string) {
 	}
 }
 
-// sampleMemory follows some processes until stop, which returns the most memory that each has had.
-func sampleMemory(pids []int) (stop func() []uint64) {
+// sampleMemory reads some gauges until stop, which returns the highest value of each.
+func sampleMemory(period time.Duration, gauges ...func() uint64) (stop func() []uint64) {
 	ctx, cancel := context.WithCancel(context.Background())
-	peaks := make([]uint64, len(pids))
+	peaks := make([]uint64, len(gauges))
 	var running sync.WaitGroup
 	running.Go(func() {
-		for harness.Pause(ctx, 20*time.Millisecond) {
-			for i, pid := range pids {
-				peaks[i] = max(peaks[i], residentBytes(pid))
+		for more := true; more; more = harness.Pause(ctx, period) {
+			for i, gauge := range gauges {
+				peaks[i] = max(peaks[i], gauge())
 			}
 		}
 	})
@@ -169,6 +175,23 @@ func sampleMemory(pids []int) (stop func() []uint64) {
 		running.Wait()
 		return peaks
 	}
+}
+
+// liveBytes returns a node's heap after a collection. Its resident memory would count garbage, which Go lets
+// grow as large as the caches and memtables.
+func liveBytes(t *testing.T, adminAddress string) (bytes uint64) {
+	response, err := http.Get("http://" + adminAddress + "/debug/pprof/heap?gc=1&debug=1")
+	if err != nil {
+		t.Error(err)
+		return 0
+	}
+	defer response.Body.Close()
+	profile, _ := io.ReadAll(response.Body) // the scan below fails on a short one
+	_, rest, _ := strings.Cut(string(profile), "# HeapAlloc = ")
+	if _, err := fmt.Sscan(rest, &bytes); err != nil {
+		t.Errorf("%s has sent no heap profile: %v", adminAddress, err)
+	}
+	return bytes
 }
 
 // residentBytes leaves out mapped files. It returns 0 for a process that has ended.
