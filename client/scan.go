@@ -121,9 +121,10 @@ func (r *ScanReport) Token() Token { return r.position }
 // [Client.Update], use [Tx.Scan].
 //
 // If a range in several shards keeps changing while the scan starts, its writers wait briefly. They never
-// wait while the results are read. If the scan's node crashes, the scan continues on others only if the
-// rest of its range is unchanged, and otherwise fails with [ErrChanged]. Pass [Piecewise] to resume on the
-// current data instead. For further pages of the same moment, use [At].
+// wait while the results are read. The scan loses its node if that crashes, or if the scan outlasts the
+// seconds for which a stopping node waits. It then continues on others only if the rest of its range is
+// unchanged, and otherwise fails with [ErrChanged]. Pass [Piecewise] to resume on the current data instead.
+// For further pages of the same moment, use [At].
 //
 // Canceling ctx ends the whole scan before its next item. If ctx has no deadline, the scan fails with
 // [ErrTimeout] when it receives nothing for the client's timeout.

@@ -317,7 +317,7 @@ func (s *scan) checkViews() (err error) {
 	return s.lostError(result)
 }
 
-const adviceAfterLoss = "start again from the first key, or pass Piecewise to resume on the current data"
+const adviceAfterLoss = "start again from the first key, or continue after the last key with Piecewise and no token"
 
 // lostError explains why the scan has had to read keys that have changed.
 func (s *scan) lostError(result *kvv1.CheckResponse) error {

@@ -55,7 +55,7 @@ func ScanItems(ctx context.Context, out *output.Printer, c Scanner, keys client.
 
 // RestartHint is for a read that has lost its moment.
 const RestartHint = "to start again, discard the output so far, and read from the first key; " +
-	"with --piecewise, a read continues on the current data instead of failing"
+	"with --piecewise and without --position, a read continues on the current data instead of failing"
 
 // SuggestRestart adds a hint to the error of a scan that has lost its moment.
 func SuggestRestart(err error) error {
