@@ -293,6 +293,35 @@ func TestEV1_NoReaderSeesAnExpiredKey(t *testing.T) {
 	})
 }
 
+// The client of 0.8.0 sends such a request, and would commit without having the key removed.
+func TestEV1_ACheckedScanWithoutATimeSeesAKeyUntilItIsRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 1})
+		app, conn := openApplication(t, c), c.Conn(0)
+		defer conn.Close()
+		var seen int
+		for range 3 { // the removal may come first by chance
+			putExpiring(app, "d/a", 70*time.Millisecond)
+			time.Sleep(71 * time.Millisecond)
+			stream, err := kvv1.NewRangesClient(conn).Scan(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := stream.Send(&kvv1.NodeScanRequest{Slots: []*kvv1.Arc{{To: shardmap.Slots}}, ForCheck: true}); err != nil {
+				t.Fatal(err)
+			}
+			page, err := stream.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen += len(page.Items)
+		}
+		if seen == 0 {
+			t.Error("the expired key was always hidden")
+		}
+	})
+}
+
 func putExpiring(app application, key string, ttl time.Duration) {
 	app.t.Helper()
 	if _, err := app.Put(app.t.Context(), key, nil, client.WithTTL(ttl)); err != nil {
