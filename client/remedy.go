@@ -40,6 +40,7 @@ type runFacts struct {
 	slowRuns  int // in a row, up to this one, that took longer than a hold
 	scanned   bool
 	long      bool // it has had too many reads to start over often
+	manyScans bool // its scans alone are that many
 	large     bool // its keys or values exceed the size of a transaction
 
 	view      bool
@@ -52,9 +53,10 @@ type runFacts struct {
 func chooseRemedy(run runFacts) remedy {
 	tooSlow := run.slowRuns >= slowRunsBeforeGivingUp // writers would wait in vain
 	// The other remedies protect only keys that a run has named. One that they have not helped may need hundreds more.
-	// An Update that has scanned cannot commit from snapshots, so they cost it a whole run.
-	mayFinish := run.view || !run.scanned
-	keepsEndingEarly := run.cutShort > 2 || run.cutShort > 1 && !run.scanned || run.cutShort > 0 && run.long && mayFinish
+	// An Update that has scanned cannot commit from snapshots. That run pays off only if it finds many scans,
+	// which the next one can fetch at once.
+	worthARun := run.view || !run.scanned || run.manyScans
+	keepsEndingEarly := run.cutShort > 2 || run.cutShort > 1 && !run.scanned || run.cutShort > 0 && run.long && worthARun
 	switch {
 	case run.snapshots && (keepsEndingEarly || run.view && (run.scanned || run.large)):
 		return remedySnapshots

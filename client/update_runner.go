@@ -144,7 +144,9 @@ func (r *runner) endRun(tx *Tx, result error) (fnErr, err error) {
 	}
 	r.trace.info.Keys = len(tx.reads) + len(tx.writes)
 	if r.client.now()-r.runBegan >= maxHold {
-		r.slowRuns++
+		if tx.moment == nil || r.verb == verbView { // a run on snapshots fetches nothing ahead, but the next one does
+			r.slowRuns++
+		}
 		r.fetchedInVain = false // the function may fit into a hold only if it fetches ahead
 	} else {
 		r.slowRuns = 0
@@ -184,6 +186,7 @@ func (r *runner) factsOf(tx *Tx) runFacts {
 		slowRuns:  r.slowRuns,
 		scanned:   r.hasScanned(),
 		long:      len(tx.steps) > keyrange.FewRanges,
+		manyScans: len(tx.scans) > keyrange.FewRanges,
 		large:     tx.exceedsCommit(),
 		view:      r.verb == verbView,
 		snapshots: r.client.now() >= r.retryAt,
