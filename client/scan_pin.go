@@ -32,8 +32,8 @@ func (src *scanSource) pinToNode() {
 	src.pin = newPin(src.node, s.silenceTimeout(), search)
 }
 
-// silenceTimeout leaves a scan with a deadline the time to report what has happened, and a listing the time
-// to start again. Without one, it outlasts a stall of the client's timeout, as a piecewise scan would.
+// silenceTimeout outlasts a stall of the client's timeout, as a piecewise scan would. With a deadline, it leaves
+// the time to report what has happened, and if possible to start again.
 func (s *scan) silenceTimeout() time.Duration {
 	deadline, hasDeadline := s.ctx.Deadline()
 	wait := s.client.cfg.timeout + recoveryTime
@@ -43,7 +43,8 @@ func (s *scan) silenceTimeout() time.Duration {
 	case hasDeadline && !s.at.IsZero():
 		wait = max(left*2/3, time.Nanosecond)
 	case hasDeadline:
-		wait = max(left-recoveryTime, minScanSilence)
+		wait = max(wait, left/2)
+		wait = max(min(wait, left-recoveryTime), minScanSilence)
 	}
 	return min(wait, maxScanSilence)
 }
