@@ -97,7 +97,7 @@ func (c *Collection) RunPart(cmd *Command, now uint64, cost *Cost, others Cost) 
 // RunOnString is Run for a key that holds a string. It returns the error reply of a command whose
 // arguments are refused before the type is checked, and otherwise ErrWrongType.
 func RunOnString(cmd *Command) (Reply, error) {
-	reply, _, err := Open(Head{Type: Stream + 1}, nil).Run(cmd, 0, new(Cost))
+	reply, _, err := Open(Head{Type: lastType + 1}, nil).Run(cmd, 0, new(Cost))
 	return reply, err
 }
 
@@ -160,10 +160,11 @@ func (r *run) create(t Type) {
 // clear removes all elements of a list or sorted set in constant time.
 func (r *run) clear() { *r.Collection, r.changed = Collection{}, true }
 
-// settle ends a command. Only a stream or an incomplete collection exists without elements.
+// settle ends a command. Only a stream, a namespace or an incomplete collection exists without elements.
 func (r *run) settle() {
 	r.settleInline()
 	switch {
+	case r.head.Type == Namespace:
 	case r.head.Count > 0:
 		r.tightenBounds()
 	case r.head.Type != Stream && !r.head.Incomplete:

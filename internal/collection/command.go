@@ -39,7 +39,7 @@ var Specs = slices.Concat(hashCommands, listCommands, setCommands, sortedSetComm
 
 var specsByName = func() map[string]*Spec {
 	byName := make(map[string]*Spec)
-	for _, s := range slices.Concat(Specs, renameCommands, []*Spec{patchSpec, pageSpec, readGroupSpec, undeliveredSpec, recordsSpec, typeSpec, usageSpec, awaitIndexSpec}) {
+	for _, s := range slices.Concat(Specs, renameCommands, namespaceCommands, []*Spec{patchSpec, pageSpec, readGroupSpec, undeliveredSpec, recordsSpec, typeSpec, usageSpec, awaitIndexSpec}) {
 		byName[s.Name] = s
 	}
 	return byName

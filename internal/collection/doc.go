@@ -7,7 +7,8 @@
 // elements in the head instead (ADR 0066).
 //
 // Commands have the names, arguments and replies of Redis 7.0, without the key. Each type has one file.
-// Commands on several keys are composed from these by package command of the Redis port.
+// Commands on several keys are composed from these by package command of the Redis port. An etcd namespace
+// is a collection too, whose commands are those of package mvcc.
 //
 // # Invariants
 //

@@ -308,7 +308,7 @@ func (r *run) store(rec Record) {
 // RemoveAll deletes the records of all elements, and returns the cost. It is meant for small collections.
 // Afterwards, only Written may be used.
 func (c *Collection) RemoveAll() (Cost, error) {
-	if c.head.hasGroupRecords() { // their number is unknown
+	if c.head.hasGroupRecords() || c.head.Type == Namespace { // their number is unknown
 		return Cost{}, ErrOverBudget
 	}
 	r := run{Collection: c}

@@ -16,14 +16,18 @@ const (
 	Set
 	SortedSet
 	Stream
+	Namespace // of etcd's protocol; see namespace.go
 )
+
+// lastType is the highest type.
+const lastType = Namespace
 
 // String returns the name that the TYPE command uses.
 func (t Type) String() string {
-	if t > Stream {
+	if t > lastType {
 		return "unknown"
 	}
-	return [...]string{"none", "hash", "list", "set", "zset", "stream"}[t]
+	return [...]string{"none", "hash", "list", "set", "zset", "stream", "namespace"}[t]
 }
 
 // ordered reports whether the elements of the type have an order.
@@ -79,7 +83,7 @@ func DecodeHead(b []byte) (Head, error) {
 	copy(h.ID[:], d.take(len(h.ID)))
 	h.Count, h.low, h.high = int64(d.uvarint(math.MaxInt64)), string(d.field()), string(d.field())
 	h.sections = d.sections()
-	if !d.done() || h.Type == None || h.Type > Stream || !h.Type.validName(len(h.low)) || !h.Type.validName(len(h.high)) {
+	if !d.done() || h.Type == None || h.Type > lastType || !h.Type.validName(len(h.low)) || !h.Type.validName(len(h.high)) {
 		return Head{}, ErrMalformed
 	}
 	return h, nil
@@ -87,5 +91,5 @@ func DecodeHead(b []byte) (Head, error) {
 
 // validName reports whether an element's name may have this length.
 func (t Type) validName(length int) bool {
-	return t.named() || t == List && length == positionBytes || t == Stream && length == streamIDBytes
+	return t.named() || t == Namespace || t == List && length == positionBytes || t == Stream && length == streamIDBytes
 }

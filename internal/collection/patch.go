@@ -104,7 +104,7 @@ func decodePatch(b []byte, budget int) (Patch, error) {
 			d.fail()
 		}
 	}
-	if !d.done() || p.Type == None || p.Type > Stream {
+	if !d.done() || p.Type == None || p.Type > lastType {
 		return Patch{}, ErrMalformed
 	}
 	return p, nil
@@ -112,6 +112,8 @@ func decodePatch(b []byte, budget int) (Patch, error) {
 
 func (t Type) valid(e Element) bool {
 	switch {
+	case t == Namespace:
+		return validInNamespace(e)
 	case e.Range:
 		return t.ordered() && max(len(e.Name), len(e.Value)) <= maxRangeLimitBytes
 	case t.IsMetadata(e):
@@ -192,6 +194,10 @@ func (r *run) apply(p *Patch) {
 	if p.Incomplete || r.head.Incomplete { // each page gets a new version, which the next one requires
 		r.head.Incomplete, r.changed = p.Incomplete, true
 	}
+	if p.Type == Namespace {
+		r.copyIntoNamespace(p.Elements)
+		return
+	}
 	if p.Type == List && r.head.Count == 0 { // an incomplete list is stored even without elements
 		r.head.low, r.head.high = string(ListName(0)), string(ListName(0))
 	}
@@ -222,6 +228,10 @@ func (c *Collection) Page(cursor []byte) (page Patch, next []byte, err error) {
 
 func (r *run) page(cursor []byte) (p Patch, next []byte) {
 	p = Patch{Type: r.head.Type, Replace: len(cursor) == 0, Incomplete: r.head.Incomplete, LastID: r.head.LastID()}
+	if p.Type == Namespace {
+		next = r.pageOfNamespace(&p, cursor)
+		return p, next
+	}
 	rest, size := r.whole(), 0
 	if bytes.Compare(cursor, rest.from) > 0 {
 		rest.from = cursor
@@ -250,7 +260,7 @@ func readPage(r *run, args [][]byte) Reply {
 	switch {
 	case r.head.Type == None:
 		return null
-	case r.head.Type > Stream:
+	case r.head.Type > lastType:
 		return r.fail(ErrWrongType)
 	}
 	page, next := r.page(args[0])

@@ -10,6 +10,7 @@ const (
 	sectionRanks
 	sectionTrims
 	sectionGroups
+	sectionNamespace
 	sectionCount
 )
 

@@ -28,7 +28,9 @@ type staleMembers struct {
 }
 
 // NeedsPurge reports whether the collection has records for [Collection.Purge] to delete.
-func (h Head) NeedsPurge() bool { return h.hasStale() || h.hasAbandonedLists() }
+func (h Head) NeedsPurge() bool {
+	return h.hasStale() || h.hasAbandonedLists() || h.namespaceNeedsPurge()
+}
 
 // PurgeCanWait reports whether those records are few, compared with the others.
 func (h Head) PurgeCanWait() bool { return h.hasStale() && h.stale().count < uint64(h.Count)/8 }
@@ -112,6 +114,10 @@ func (c *Collection) Purge() (Cost, error) {
 }
 
 func (r *run) purge() {
+	if r.head.Type == Namespace {
+		r.purgeNamespace()
+		return
+	}
 	if r.head.hasAbandonedLists() {
 		r.sweepAbandoned()
 		return

@@ -26,6 +26,9 @@ func UsageCommand() *Command { return &Command{Spec: usageSpec} }
 
 func usage(r *run, _ [][]byte) Reply {
 	size := int64(len(r.head.Encode()))
+	if r.head.Type == Namespace {
+		return integer(size + r.head.NamespaceState().Bytes)
+	}
 	if r.head.Count > 0 && !r.head.Inline() {
 		size += int64(r.meanSize(r.head.Type.recordBytes) * float64(r.head.Count))
 	}
@@ -40,6 +43,9 @@ func usage(r *run, _ [][]byte) Reply {
 // ContentBytes returns the bytes of the names and values of the elements. Beyond usageSamples elements or
 // usageBytes, it is an estimate. An inconsistent collection counts as far as it can be read.
 func (c *Collection) ContentBytes() (int, error) {
+	if c.head.Type == Namespace {
+		return int(c.head.NamespaceState().Bytes), nil
+	}
 	content := func(e Element) int { return len(e.Name) + len(e.Value) }
 	mean := 0.0
 	r := run{Collection: c, rules: Rules5}

@@ -1,0 +1,50 @@
+package mvcc
+
+// This file rebuilds a namespace from the records and states of another, as restores and standbys do.
+
+// ValidRecord reports whether a namespace can have a record with this key.
+func ValidRecord(key []byte) bool { return len(key) > 0 && spaceLive <= key[0] && key[0] < spaceEnd }
+
+// CopyRecord sets or deletes one record.
+func CopyRecord(state *State, records Records, key, value []byte, deleted bool) {
+	s := store{State: state, records: records}
+	if chargedBytes(key, nil) > 0 {
+		s.erase(key)
+	}
+	if deleted {
+		records.Delete(key)
+	} else {
+		s.insert(key, value)
+	}
+}
+
+// CopyState adopts the state of the original. Each copy purges by itself, so it keeps its own size and
+// its own progress.
+func (s *State) CopyState(original State) {
+	own := *s
+	if !own.Exists() {
+		own.Compacted = -1
+	}
+	*s = original
+	s.Bytes = own.Bytes
+	s.purge = own.purge
+	s.Compacted = own.Compacted
+	s.compact(original.Compacted)
+	s.Copied = true
+}
+
+// A namespace gives out less than one revision in revisionMicros, since each takes longer to apply. The
+// minimum covers a clock that is behind.
+const (
+	revisionMicros = 4
+	minimumRaise   = 1 << 20
+)
+
+// settle raises the revision above all that a lost history can have reached, and compacts everything
+// before it, so that clients list again (NS4). A fixed amount would repeat revisions when the same backup
+// is restored twice, so the amount follows the time since the last known write.
+func (s *store) settle() {
+	s.Revision += max((s.now-s.written)/revisionMicros, minimumRaise)
+	s.compact(s.Revision)
+	s.Copied = false
+}

@@ -1,0 +1,55 @@
+package mvcc
+
+// This file fills a namespace that Create has made ForImport.
+
+// DuringImport runs a request that an importing namespace would refuse, such as a Scan or a Grant.
+type DuringImport struct{ Request Request }
+
+func (*DuringImport) kind() kind      { return kindDuringImport }
+func (r *DuringImport) code(c *codec) { codeRequest(&r.Request, c, kindListLeases) }
+
+// Effect implements Request.
+func (r *DuringImport) Effect() Effect { return r.Request.Effect() }
+
+func (r *DuringImport) run(s *store) (Response, error) { return r.Request.run(s) }
+
+// Import stores puts and deletions with the numbers that they have in another store. Those of one key
+// must arrive in order. Their leases need not exist yet.
+type Import struct{ Changes []KeyValue }
+
+func (*Import) kind() kind      { return kindImport }
+func (r *Import) code(c *codec) { codeList(c, &r.Changes, (*KeyValue).code) }
+
+// Effect implements Request.
+func (*Import) Effect() Effect { return Adds }
+
+func (r *Import) run(s *store) (Response, error) {
+	for i := range r.Changes {
+		if len(r.Changes[i].Key) > MaxKeyBytes {
+			return Response{}, ErrKeyTooLarge
+		}
+	}
+	for i := range r.Changes {
+		kv := &r.Changes[i]
+		s.record(kv, s.imported, s.live(kv.Key))
+		s.imported++
+		s.Revision = max(s.Revision, kv.ModRevision)
+	}
+	return Response{Revision: s.Revision}, nil
+}
+
+// FinishImport opens the namespace to clients, with at least the given revisions, and returns its State.
+type FinishImport struct{ Revision, Compacted int64 }
+
+func (*FinishImport) kind() kind      { return kindFinishImport }
+func (r *FinishImport) code(c *codec) { c.ints(&r.Revision, &r.Compacted) }
+
+// Effect implements Request.
+func (*FinishImport) Effect() Effect { return Removes }
+
+func (r *FinishImport) run(s *store) (Response, error) {
+	s.Revision = max(s.Revision, r.Revision)
+	s.compact(min(r.Compacted, s.Revision))
+	s.Importing = false
+	return s.status(), nil
+}
