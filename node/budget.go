@@ -87,7 +87,7 @@ func warnOfFewFiles(logger *slog.Logger, files uint64) {
 func (n *Node) connectionBudget() (grpc portmux.Limits, others int) {
 	grpc = connectionLimits(n.deps.OpenFiles)
 	grpc.MaxClients = min(grpc.MaxClients, max(usualClientConns, affordableConns(n.deps.Memory)))
-	if cmp.Or(n.cfg.HTTPListen, n.cfg.RedisListen, n.cfg.RedisClusterListen, n.cfg.RedisSentinelListen) != "" {
+	if cmp.Or(n.cfg.HTTPListen, n.cfg.RedisListen, n.cfg.RedisClusterListen, n.cfg.RedisSentinelListen, n.cfg.EtcdListen) != "" {
 		others = grpc.MaxClients / 2
 		grpc.MaxClients -= others
 	}

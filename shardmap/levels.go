@@ -27,6 +27,8 @@ const (
 	// OneShardLevel is needed to begin a small cluster with one shard, which an older controller would split
 	// at once, and for that shard's larger tables, which an older node would apply differently.
 	OneShardLevel = 9
+	// NamespacesLevel is needed for etcd namespaces, whose commands an older node could not apply.
+	NamespacesLevel = 9
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 9
 )

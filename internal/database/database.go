@@ -27,11 +27,12 @@ const (
 
 // prefixes are part of the storage format. The four characters after the number make the CRC16 of the
 // prefix 0, which is its initial value, so the prefix does not affect the slot (DB2).
-var prefixes = [Count]string{
+var prefixes = [Namespaces + 1]string{
 	Marker + "00a77I:", Marker + "01ap8Z:", Marker + "02abSy:", Marker + "03abdI:",
 	Marker + "04ao0t:", Marker + "05blbt:", Marker + "06alnw:", Marker + "07alYG:",
 	Marker + "08aluv:", Marker + "09alBF:", Marker + "10at9Z:", Marker + "11aD89:",
 	Marker + "12afeI:", Marker + "13afRy:", Marker + "14ay47:", Marker + "15ak1t:",
+	Marker + "16ahXG:",
 }
 
 // Parse is the inverse of Number.String.
@@ -89,7 +90,7 @@ func (n Number) Load(stored []byte) (key []byte, ok bool) {
 func Split[K string | []byte](stored K) (Number, K) {
 	if len(stored) >= PrefixBytes && Marked(stored) {
 		n := Number(10*(stored[len(Marker)]-'0') + stored[len(Marker)+1] - '0')
-		if n < Count && string(stored[:PrefixBytes]) == prefixes[n] {
+		if n <= Namespaces && string(stored[:PrefixBytes]) == prefixes[n] {
 			return n, stored[PrefixBytes:]
 		}
 	}

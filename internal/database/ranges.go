@@ -5,7 +5,7 @@ import "slices"
 // Range is the keys in [From, To). An empty To is no bound.
 type Range struct{ From, To string }
 
-// Gap has the stored keys of databases 1 to 15. Those of database 0 lie on both sides of it.
+// Gap has the stored keys of databases 1 to 15, and of Namespaces. Those of database 0 lie on both sides of it.
 var Gap = Range{From: PrefixEnd(prefixes[0]), To: PrefixEnd(Marker)}
 
 // InGap reports whether a stored key is in Gap.

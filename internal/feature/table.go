@@ -11,6 +11,7 @@ var (
 	AutoSettings   = row(shardmap.AutoSettingsLevel, "storing auto as snapshot-rate, split-bytes, split-load or verify-rate", "operate/operations.md#which-source-wins")
 	LogSegments    = row(shardmap.LogSegmentsLevel, "Raft logs in segment files, which write each value once", "reference/storage.md")
 	OneShard       = row(shardmap.OneShardLevel, "one shard by default, and its larger limits", "operate/sizing.md")
+	Namespaces     = row(shardmap.NamespacesLevel, "etcd namespaces", "develop/etcd.md")
 
 	SuspectQuarantine = row(shardmap.SuspectQuarantineLevel, "stopping a replica that differs from the majority", "operate/divergence.md#diverged-replicas")
 	CompressedHistory = row(shardmap.CompressedHistoryLevel, "compressing the change history", "operate/history.md#set-how-much-is-kept")

@@ -76,6 +76,9 @@ var rightOf = map[kvserver.Verb]access.Right{
 
 // AuthorizeKey checks that the caller may apply a verb to a key.
 func (g *Guard) AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte) error {
+	if access.IsChecked(ctx, key) {
+		return g.checkSite(ctx, verb)
+	}
 	err := g.o.Gate.Key(access.From(ctx), rightOf[verb], key)
 	if err == nil {
 		return g.checkSite(ctx, verb)

@@ -42,6 +42,8 @@ type Config struct {
 	// RedisSentinelListen is the port that reports itself as a Redis Sentinel, and AdvertiseRedisSentinel
 	// is where clients reach it.
 	RedisSentinelListen, AdvertiseRedisSentinel string
+	// EtcdListen is the port for etcd's protocol, and AdvertiseEtcd is where clients reach it.
+	EtcdListen, AdvertiseEtcd string
 	// RedisSentinelNames are listed by SENTINEL MASTERS, besides mymaster.
 	RedisSentinelNames []string
 	// HTTPAllowedHosts are host names that the HTTP API and the admin listener accept in addition to the node's own.
@@ -194,6 +196,8 @@ func (c *Config) problems() []string {
 		{"--advertise-redis-cluster", c.AdvertiseRedisCluster, false, false},
 		{"--redis-sentinel-listen", c.RedisSentinelListen, false, true},
 		{"--advertise-redis-sentinel", c.AdvertiseRedisSentinel, false, false},
+		{"--etcd-listen", c.EtcdListen, false, true},
+		{"--advertise-etcd", c.AdvertiseEtcd, false, false},
 		{"--advertise", c.Advertise, false, false},
 		{"--advertise-gossip", c.AdvertiseGossip, false, false},
 	} {

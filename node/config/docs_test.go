@@ -25,10 +25,10 @@ var topics = []struct{ title, intro, names string }{
 		"listen advertise gossip-listen advertise-gossip admin-listen join",
 	},
 	{
-		"HTTP API and Redis ports", "These ports are disabled by default. They use TLS if the node does, and on a non-loopback " +
+		"HTTP API, Redis and etcd ports", "These ports are disabled by default. They use TLS if the node does, and on a non-loopback " +
 			"address they require `--certs` or `--insecure`.",
 		"http-listen advertise-http http-allowed-hosts http-allowed-origins redis-listen advertise-redis redis-parallel-pipelines redis-parallel-users notify-keyspace-events redis-cluster-listen advertise-redis-cluster " +
-			"redis-divide-deletes redis-hide-sentinel redis-sentinel-listen advertise-redis-sentinel redis-sentinel-names",
+			"redis-divide-deletes redis-hide-sentinel redis-sentinel-listen advertise-redis-sentinel redis-sentinel-names etcd-listen advertise-etcd",
 	},
 	{
 		"TLS and auditing", "See [Security](../operate/security.md) and [Access control](../operate/access.md).",

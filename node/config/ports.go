@@ -17,11 +17,11 @@ func (c *Config) nodePorts() []listener {
 	return []listener{{"--listen", c.Listen}, {"--gossip-listen", c.GossipListen}, {"--admin-listen", c.AdminListen}}
 }
 
-// clientPorts are the listeners of the HTTP API and the Redis protocol.
+// clientPorts are the listeners of the HTTP API, and of the protocols of Redis and etcd.
 func (c *Config) clientPorts() []listener {
 	return []listener{
 		{"--http-listen", c.HTTPListen}, {"--redis-listen", c.RedisListen}, {"--redis-cluster-listen", c.RedisClusterListen},
-		{"--redis-sentinel-listen", c.RedisSentinelListen},
+		{"--redis-sentinel-listen", c.RedisSentinelListen}, {"--etcd-listen", c.EtcdListen},
 	}
 }
 
@@ -42,7 +42,7 @@ func (c *Config) clientPortProblems(f *problemList) {
 		earlier = append(earlier, l)
 	}
 	for _, l := range []listener{
-		{"--advertise-http", c.AdvertiseHTTP},
+		{"--advertise-http", c.AdvertiseHTTP}, {"--advertise-etcd", c.AdvertiseEtcd},
 		{"--advertise-redis", c.AdvertiseRedis}, {"--advertise-redis-cluster", c.AdvertiseRedisCluster}, {"--advertise-redis-sentinel", c.AdvertiseRedisSentinel},
 	} {
 		if host, _, _ := net.SplitHostPort(l.address); host != "" && everywhere(l.address) {

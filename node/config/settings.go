@@ -130,6 +130,13 @@ var settings = []setting{
 		help: "Address at which clients reach --redis-sentinel-listen. Set it if a proxy or a port mapping lies between the " +
 			"clients and the node.",
 		set: text(func(c *Config) *string { return &c.AdvertiseRedisSentinel })},
+	{name: "etcd-listen", value: "HOST:PORT", def: "off",
+		help: "Address of the port for etcd clients, or off to disable it. It serves etcd's gRPC API and its JSON gateway.",
+		set:  optionalListener(func(c *Config) *string { return &c.EtcdListen })},
+	{name: "advertise-etcd", value: "HOST:PORT", absent: "not set: derived from etcd-listen and advertise",
+		help: "Address at which clients reach --etcd-listen, which etcd's member list shows. Set it if a proxy or a port mapping " +
+			"lies between the clients and the node.",
+		set: text(func(c *Config) *string { return &c.AdvertiseEtcd })},
 	{name: "redis-sentinel-names", value: "NAME,…", absent: "not set: none",
 		help: "Comma-separated master names that SENTINEL MASTERS lists besides mymaster. redis-py can use only listed names; " +
 			"most clients can use any. Give all nodes the same list.",

@@ -22,6 +22,7 @@ const (
 	redisPort         = "redis"
 	redisClusterPort  = "redis-cluster"
 	redisSentinelPort = "redis-sentinel"
+	etcdPort          = "etcd"
 )
 
 const httpTooManyClients = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: application/problem+json\r\n\r\n" +
@@ -35,6 +36,7 @@ type Listeners struct {
 	redisAddress         string
 	redisClusterAddress  string
 	redisSentinelAddress string
+	etcdAddress          string
 	signpost             wrongport.Signpost
 }
 
@@ -55,6 +57,7 @@ func Listen(o ListenOptions) (*Listeners, error) {
 		{redisPort, o.Config.RedisListen, resp.TooManyClients},
 		{redisClusterPort, o.Config.RedisClusterListen, resp.TooManyClients},
 		{redisSentinelPort, o.Config.RedisSentinelListen, resp.TooManyClients},
+		{etcdPort, o.Config.EtcdListen, ""},
 	} {
 		if port.address == "" {
 			continue
@@ -80,6 +83,9 @@ func Listen(o ListenOptions) (*Listeners, error) {
 	if l := ls.byName[redisSentinelPort]; l != nil {
 		ls.redisSentinelAddress = cmp.Or(o.Config.AdvertiseRedisSentinel, config.ReachableAddress(o.Config.RedisSentinelListen, l.Addr(), o.Self.Address))
 	}
+	if l := ls.byName[etcdPort]; l != nil {
+		ls.etcdAddress = cmp.Or(o.Config.AdvertiseEtcd, config.ReachableAddress(o.Config.EtcdListen, l.Addr(), o.Self.Address))
+	}
 	ls.signpost = ls.newSignpost(o.Config, o.Self.Address)
 	return ls, nil
 }
@@ -97,6 +103,8 @@ func (ls *Listeners) listener(name string) net.Listener {
 	switch l := ls.byName[name]; {
 	case l == nil:
 		return nil
+	case name == etcdPort:
+		return l
 	case name == httpPort:
 		return ls.signpost.Listen(l, "HTTP", wrongport.HTTP)
 	case name == redisSentinelPort:
@@ -117,7 +125,7 @@ func (ls *Listeners) Connections() (all []metrics.PortConnections) {
 
 func (ls *Listeners) refusedRedisClients() (refused int64) {
 	for _, c := range ls.Connections() {
-		if c.Port != httpPort {
+		if c.Port != httpPort && c.Port != etcdPort {
 			refused += c.Refused
 		}
 	}

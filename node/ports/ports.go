@@ -29,12 +29,14 @@ import (
 	"github.com/ringfort/ringfort/node/data/executor/removals"
 	"github.com/ringfort/ringfort/node/data/keepalive"
 	"github.com/ringfort/ringfort/node/data/kvserver"
+	"github.com/ringfort/ringfort/node/data/namespaces"
 	"github.com/ringfort/ringfort/node/limits/userlimit"
 	"github.com/ringfort/ringfort/node/membership/identity"
 	"github.com/ringfort/ringfort/node/membership/maps"
 	"github.com/ringfort/ringfort/node/membership/replicas"
 	"github.com/ringfort/ringfort/node/peers"
 	"github.com/ringfort/ringfort/node/ports/console"
+	"github.com/ringfort/ringfort/node/ports/etcd"
 	"github.com/ringfort/ringfort/node/ports/httpapi"
 	"github.com/ringfort/ringfort/node/ports/keyspaceapi"
 	"github.com/ringfort/ringfort/node/ports/resp"
@@ -96,6 +98,9 @@ type Ports struct {
 	waits    *blocking.Client
 	locks    *advisorylock.Locks // a node without ports hosts them too
 
+	namespaces *namespaces.Client
+	etcd       *etcd.Server
+
 	shardClock *shardclock.Clock
 	directory  *topology.Directory
 	sentinel   *sentinel.Monitor
@@ -124,6 +129,7 @@ func New(o Options) (p *Ports, err error) {
 	if err != nil {
 		return nil, err
 	}
+	p.namespaces = namespaces.New(p.executor)
 	p.shardClock = shardclock.New(o.Clock, p.ShardTime)
 	p.keyspace = keyspaceapi.New(p.executor, o.KV, p.shardClock.Now)
 	if cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
@@ -185,6 +191,9 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: p.o.Memory, MaxClients: p.o.Listeners.maxClients, RefusedClients: p.o.Listeners.refusedRedisClients,
 		})
 	}
+	if l := p.tracked(etcdPort); l != nil {
+		p.etcd = etcd.Start(etcd.Options{Listener: l, Executor: p.executor, Namespaces: p.namespaces})
+	}
 	for _, c := range p.o.Listeners.Connections() {
 		p.o.Logger.Info("serving clients", "port", c.Port, "address", p.o.Listeners.byName[c.Port].Addr().String())
 	}
@@ -207,6 +216,9 @@ func (p *Ports) Shutdown(ctx context.Context) error {
 	if p.http != nil {
 		running.Go(func() error { return p.http.Shutdown(ctx) })
 		running.Go(func() error { p.console.Close(); return nil })
+	}
+	if p.etcd != nil {
+		running.Go(func() error { return p.etcd.Shutdown(ctx) })
 	}
 	if p.redis != nil {
 		running.Go(func() error {

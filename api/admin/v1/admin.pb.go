@@ -425,7 +425,9 @@ type AccessUser struct {
 	Tokens   []*AccessToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	Disabled bool           `protobuf:"varint,4,opt,name=disabled,proto3" json:"disabled,omitempty"`
 	// Absent if the user has none.
-	Limits        *UserLimits `protobuf:"bytes,35,opt,name=limits,proto3" json:"limits,omitempty"`
+	Limits *UserLimits `protobuf:"bytes,35,opt,name=limits,proto3" json:"limits,omitempty"`
+	// The namespace that the user reaches on the etcd port. Empty for the default one.
+	Namespace     string `protobuf:"bytes,36,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -493,6 +495,13 @@ func (x *AccessUser) GetLimits() *UserLimits {
 		return x.Limits
 	}
 	return nil
+}
+
+func (x *AccessUser) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
 }
 
 type AccessToken struct {
@@ -619,7 +628,8 @@ func (x *AccessRole) GetDatabases() []*DatabaseRules {
 	return nil
 }
 
-// DatabaseRules are the rules of a role for one of the databases 1 to 15.
+// DatabaseRules are the rules of a role for one of the databases 1 to 15. Those for 16 are for the keys in
+// the etcd namespace of each user.
 type DatabaseRules struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Database      uint32                 `protobuf:"varint,1,opt,name=database,proto3" json:"database,omitempty"`
@@ -6372,14 +6382,15 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vDeletedUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"deleted_us\x18\x02 \x01(\x04R\tdeletedUs\"\xaf\x01\n" +
+	"deleted_us\x18\x02 \x01(\x04R\tdeletedUs\"\xcd\x01\n" +
 	"\n" +
 	"AccessUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12-\n" +
 	"\x06tokens\x18\x03 \x03(\v2\x15.admin.v1.AccessTokenR\x06tokens\x12\x1a\n" +
 	"\bdisabled\x18\x04 \x01(\bR\bdisabled\x12,\n" +
-	"\x06limits\x18# \x01(\v2\x14.admin.v1.UserLimitsR\x06limits\"D\n" +
+	"\x06limits\x18# \x01(\v2\x14.admin.v1.UserLimitsR\x06limits\x12\x1c\n" +
+	"\tnamespace\x18$ \x01(\tR\tnamespace\"D\n" +
 	"\vAccessToken\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x1d\n" +
 	"\n" +

@@ -197,6 +197,8 @@ const (
 	CollectionType_COLLECTION_TYPE_SET         CollectionType = 3
 	CollectionType_COLLECTION_TYPE_SORTED_SET  CollectionType = 4
 	CollectionType_COLLECTION_TYPE_STREAM      CollectionType = 5
+	// An etcd namespace. Only backups and other readers of all databases meet one.
+	CollectionType_COLLECTION_TYPE_NAMESPACE CollectionType = 6
 )
 
 // Enum value maps for CollectionType.
@@ -208,6 +210,7 @@ var (
 		3: "COLLECTION_TYPE_SET",
 		4: "COLLECTION_TYPE_SORTED_SET",
 		5: "COLLECTION_TYPE_STREAM",
+		6: "COLLECTION_TYPE_NAMESPACE",
 	}
 	CollectionType_value = map[string]int32{
 		"COLLECTION_TYPE_UNSPECIFIED": 0,
@@ -216,6 +219,7 @@ var (
 		"COLLECTION_TYPE_SET":         3,
 		"COLLECTION_TYPE_SORTED_SET":  4,
 		"COLLECTION_TYPE_STREAM":      5,
+		"COLLECTION_TYPE_NAMESPACE":   6,
 	}
 )
 
@@ -6586,14 +6590,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x12OPERATION_KIND_ADD\x10\x04\x12\x19\n" +
 	"\x15OPERATION_KIND_EXPIRE\x10\x05\x12\x16\n" +
 	"\x12OPERATION_KIND_TXN\x10\x06\x12\x1d\n" +
-	"\x19OPERATION_KIND_COLLECTION\x10\a\"\x04\b\b\x10\x1f*\xba\x01\n" +
+	"\x19OPERATION_KIND_COLLECTION\x10\a\"\x04\b\b\x10\x1f*\xd9\x01\n" +
 	"\x0eCollectionType\x12\x1f\n" +
 	"\x1bCOLLECTION_TYPE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14COLLECTION_TYPE_HASH\x10\x01\x12\x18\n" +
 	"\x14COLLECTION_TYPE_LIST\x10\x02\x12\x17\n" +
 	"\x13COLLECTION_TYPE_SET\x10\x03\x12\x1e\n" +
 	"\x1aCOLLECTION_TYPE_SORTED_SET\x10\x04\x12\x1a\n" +
-	"\x16COLLECTION_TYPE_STREAM\x10\x05*\x97\x01\n" +
+	"\x16COLLECTION_TYPE_STREAM\x10\x05\x12\x1d\n" +
+	"\x19COLLECTION_TYPE_NAMESPACE\x10\x06*\x97\x01\n" +
 	"\tCondition\x12\x12\n" +
 	"\x0eCONDITION_NONE\x10\x00\x12\x14\n" +
 	"\x10CONDITION_ABSENT\x10\x01\x12\x15\n" +

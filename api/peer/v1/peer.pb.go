@@ -5101,7 +5101,9 @@ type LeadershipsResponse struct {
 	// Who has answered, since an address may lead to another node for a while.
 	NodeId string `protobuf:"bytes,7,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// The HTTP port, which also serves the console. Empty if the node has none.
-	HttpAddress   string `protobuf:"bytes,8,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
+	HttpAddress string `protobuf:"bytes,8,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
+	// The etcd port. Empty if the node has none.
+	EtcdAddress   string `protobuf:"bytes,9,opt,name=etcd_address,json=etcdAddress,proto3" json:"etcd_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5188,6 +5190,13 @@ func (x *LeadershipsResponse) GetNodeId() string {
 func (x *LeadershipsResponse) GetHttpAddress() string {
 	if x != nil {
 		return x.HttpAddress
+	}
+	return ""
+}
+
+func (x *LeadershipsResponse) GetEtcdAddress() string {
+	if x != nil {
+		return x.EtcdAddress
 	}
 	return ""
 }
@@ -6694,7 +6703,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
 	"\bsentinel\x18\x02 \x01(\bR\bsentinel\x12B\n" +
-	"\x10sentinel_masters\x18\x03 \x03(\v2\x17.peer.v1.SentinelMasterR\x0fsentinelMasters\"\xef\x02\n" +
+	"\x10sentinel_masters\x18\x03 \x03(\v2\x17.peer.v1.SentinelMasterR\x0fsentinelMasters\"\x92\x03\n" +
 	"\x13LeadershipsResponse\x125\n" +
 	"\vleaderships\x18\x01 \x03(\v2\x13.peer.v1.LeadershipR\vleaderships\x122\n" +
 	"\x15redis_cluster_address\x18\x02 \x01(\tR\x13redisClusterAddress\x12\"\n" +
@@ -6703,7 +6712,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x16redis_sentinel_address\x18\x05 \x01(\tR\x14redisSentinelAddress\x122\n" +
 	"\bsentinel\x18\x06 \x01(\v2\x16.peer.v1.SentinelStateR\bsentinel\x12\x17\n" +
 	"\anode_id\x18\a \x01(\tR\x06nodeId\x12!\n" +
-	"\fhttp_address\x18\b \x01(\tR\vhttpAddress\"\x8b\x01\n" +
+	"\fhttp_address\x18\b \x01(\tR\vhttpAddress\x12!\n" +
+	"\fetcd_address\x18\t \x01(\tR\vetcdAddress\"\x8b\x01\n" +
 	"\rSentinelState\x121\n" +
 	"\amasters\x18\x01 \x03(\v2\x17.peer.v1.SentinelMasterR\amasters\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12\x18\n" +

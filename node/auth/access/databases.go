@@ -9,7 +9,7 @@ import (
 )
 
 // byDatabase has the prefixes that a user may read, or write, in each database (DB5).
-type byDatabase [database.Count]prefixes
+type byDatabase [database.Namespaces + 1]prefixes
 
 var everyKey = prefixes{""}
 

@@ -102,9 +102,10 @@ var ofService = map[string]Right{
 	"grpc.reflection.v1alpha.ServerReflection": Keys,
 
 	// Quotas name prefixes, and divide the disks among users as permissions divide the keys.
-	adminv1.Quotas_ServiceDesc.ServiceName:    Grant,
-	peerv1.QuotaUsage_ServiceDesc.ServiceName: Nodes,
-	peerv1.Removals_ServiceDesc.ServiceName:   Nodes,
+	adminv1.Quotas_ServiceDesc.ServiceName:     Grant,
+	adminv1.Namespaces_ServiceDesc.ServiceName: Grant,
+	peerv1.QuotaUsage_ServiceDesc.ServiceName:  Nodes,
+	peerv1.Removals_ServiceDesc.ServiceName:    Nodes,
 
 	adminv1.DeleteJobs_ServiceDesc.ServiceName: Keys,
 	peerv1.DeleteJobs_ServiceDesc.ServiceName:  Nodes,

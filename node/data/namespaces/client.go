@@ -1,0 +1,135 @@
+package namespaces
+
+import (
+	"context"
+	"errors"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/collection"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/mvcc"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/data/executor"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// Executor runs operations anywhere in the cluster, as *executor.Executor does.
+type Executor interface {
+	Do(context.Context, []*kvv1.Operation, executor.Mode) []*kvv1.Answer
+	Map() *shardmap.Map
+}
+
+// Client reaches all namespaces. It is safe for concurrent use.
+type Client struct {
+	executor Executor
+	// turns let one step of a namespace be in flight. The steps of many waiting writers would otherwise
+	// share a log entry, and stall the shard. Namespaces may share a turn.
+	turns [64]chan struct{}
+}
+
+// New returns a client.
+func New(e Executor) *Client {
+	c := &Client{executor: e}
+	for i := range c.turns {
+		c.turns[i] = make(chan struct{}, 1)
+	}
+	return c
+}
+
+// Namespace is a way to use one namespace, which need not exist.
+type Namespace struct {
+	client *Client
+	name   string
+	key    []byte
+
+	// Serializable lets any replica answer a read from what it has applied.
+	Serializable bool
+	// Memory, if set, is charged with the responses. Reads that it has no room for are refused.
+	Memory *clientmem.Account
+}
+
+// Open returns the namespace with a valid name.
+func (c *Client) Open(name string) Namespace {
+	return Namespace{client: c, name: name, key: database.NamespaceKey(name)}
+}
+
+// Name returns the name of the namespace.
+func (n Namespace) Name() string { return n.name }
+
+// Key returns the stored key of the namespace, which must not be changed.
+func (n Namespace) Key() []byte { return n.key }
+
+// Do runs one request. It waits while the namespace is unready, and creates the default namespace for
+// its first write.
+func (n Namespace) Do(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
+	for {
+		res, err := n.send(ctx, r)
+		switch {
+		case errors.Is(err, mvcc.ErrUnready):
+			err = n.finish(ctx)
+		case errors.Is(err, mvcc.ErrNoNamespace) && n.name == database.DefaultNamespace:
+			if r.Effect() == mvcc.Reads { // a health check must not keep a restore out of a new cluster
+				return mvcc.ReadEmpty(r)
+			}
+			err = n.create(ctx)
+		default:
+			return res, err
+		}
+		if err != nil {
+			return mvcc.Response{}, err
+		}
+	}
+}
+
+func (n Namespace) create(ctx context.Context) error {
+	_, err := n.send(ctx, &mvcc.Create{})
+	if errors.Is(err, mvcc.ErrNamespaceExists) {
+		return nil
+	}
+	return err
+}
+
+// finish takes steps until the namespace is ready.
+func (n Namespace) finish(ctx context.Context) error {
+	turn := n.client.turns[int(shardmap.SlotOf(n.key))%len(n.client.turns)]
+	for {
+		select {
+		case turn <- struct{}{}:
+		case <-ctx.Done():
+			return kverr.New(kverr.Deadline, "namespace %s: %w", n.name, mvcc.ErrUnready)
+		}
+		res, err := n.send(ctx, &mvcc.Step{})
+		<-turn
+		if err != nil || !res.More {
+			return err
+		}
+	}
+}
+
+func (n Namespace) send(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
+	if m := n.client.executor.Map(); m != nil {
+		if err := feature.Namespaces.Require(m.Level()); err != nil {
+			return mvcc.Response{}, err
+		}
+	}
+	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_COLLECTION, Key: n.key, Value: collection.NamespaceCommand(r).Encode()}
+	if r.Effect() == mvcc.Reads {
+		op.Kind = kvv1.OperationKind_OPERATION_KIND_GET
+		if n.Serializable {
+			op.Level = kvv1.ReadLevel_READ_LEVEL_ANY
+		}
+	}
+	answer := n.client.executor.Do(access.Checked(ctx), []*kvv1.Operation{op}, executor.Mode{Memory: n.Memory})[0]
+	if answer.Error != nil {
+		return mvcc.Response{}, wire.ErrorFromProto(answer.Error)
+	}
+	res, err := collection.NamespaceResponse(answer.Value)
+	if _, refused := errors.AsType[mvcc.Refusal](err); err != nil && !refused {
+		err = kverr.New(kverr.Internal, "the response of namespace %s: %w", n.name, err)
+	}
+	return res, err
+}

@@ -1,0 +1,82 @@
+package namespaces
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/mvcc"
+)
+
+// This file has the requests that may take many commands.
+
+// Scan passes all pages of a scan to visit. They are from one revision, and each has the Revision of the first.
+func (n Namespace) Scan(ctx context.Context, scan *mvcc.Scan, visit func(page *mvcc.Response) error) error {
+	var revision int64
+	for more := true; more; {
+		page, err := n.Do(ctx, scan)
+		if err != nil {
+			return err
+		}
+		if revision == 0 {
+			revision = page.Revision
+		}
+		page.Revision = revision
+		more = scan.Advance(&page)
+		if err := visit(&page); err != nil {
+			return err
+		}
+		n.Serializable = false // another replica may not have reached the revision
+	}
+	return nil
+}
+
+// Range reads a range of any size.
+func (n Namespace) Range(ctx context.Context, r *mvcc.Range) (mvcc.Response, error) {
+	for {
+		var all mvcc.Response
+		err := n.Scan(ctx, r.Scan(), func(page *mvcc.Response) error {
+			all.Revision = page.Revision
+			all.Count += page.Count
+			if all.KVs == nil {
+				all.KVs = page.KVs
+			} else {
+				all.KVs = append(all.KVs, page.KVs...)
+			}
+			return nil
+		})
+		if errors.Is(err, mvcc.ErrCompacted) && r.Revision <= 0 { // the caller did not choose that revision
+			continue
+		}
+		r.Shape(&all)
+		return all, err
+	}
+}
+
+// Delete deletes a range of any size in one revision.
+func (n Namespace) Delete(ctx context.Context, r *mvcc.Delete) (mvcc.Response, error) {
+	res, err := n.Do(ctx, r)
+	if err != nil || !res.More {
+		return res, err
+	}
+	deleted, readErr := n.Range(ctx, &mvcc.Range{Span: r.Span, Revision: res.Revision - 1, CountOnly: !r.PrevKV})
+	deleted.Revision = res.Revision
+	return deleted, n.inDoubt(errors.Join(readErr, n.finish(ctx)))
+}
+
+// Revoke revokes a lease with any number of keys.
+func (n Namespace) Revoke(ctx context.Context, id int64) (mvcc.Response, error) {
+	res, err := n.Do(ctx, &mvcc.Revoke{ID: id})
+	if err != nil || !res.More {
+		return res, err
+	}
+	return mvcc.Response{Revision: res.Revision}, n.inDoubt(n.finish(ctx))
+}
+
+// inDoubt describes an error that follows the start of a deletion, which the next write would finish.
+func (n Namespace) inDoubt(err error) error {
+	if err == nil {
+		return nil
+	}
+	return kverr.New(kverr.OutcomeUnknown, "a deletion in namespace %s has begun, but its result is not known: %v", n.name, err)
+}

@@ -1,0 +1,2 @@
+// Package etcdport tests the etcd port and its namespaces on clusters of real nodes.
+package etcdport

@@ -1,0 +1,64 @@
+package etcdport
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/ringfort/ringfort/node/nodetest"
+)
+
+func TestAnyNodeServesANamespace(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		for i := range c.Servers {
+			if got := newCaller(t, c, i).put(t, "k", fmt.Sprint(i)); got != int64(2+i) {
+				t.Fatalf("put %d has the revision %d", i, got)
+			}
+		}
+		for i := range c.Servers {
+			if got := must(newCaller(t, c, i).all(t, int64(2+i))).Kvs; string(got[0].Value) != fmt.Sprint(i) {
+				t.Errorf("revision %d has %v", 2+i, got)
+			}
+		}
+	})
+}
+
+// fill puts n keys with the prefix k.
+func (c caller) fill(t *testing.T, n int) {
+	for first := 0; first < n; first += 100 {
+		var txn pb.TxnRequest
+		for i := first; i < min(first+100, n); i++ {
+			put := &pb.PutRequest{Key: fmt.Appendf(nil, "k%06d", i), Value: []byte("v")}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		}
+		must(c.Txn(t.Context(), &txn))
+	}
+}
+
+func TestNS2_ALargeDeletionIsOneRevision(t *testing.T) {
+	withNode(t, func(t *testing.T, c caller) {
+		const keys = 30_000 // more than the budget of one command
+		c.fill(t, keys)
+		before := must(c.all(t, 0)).Header.Revision
+		res := must(c.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true}))
+		if res.Header.Revision != before+1 || res.Deleted != keys || len(res.PrevKvs) != keys {
+			t.Errorf("after revision %d, revision %d has deleted %d keys and returned %d", before, res.Header.Revision, res.Deleted, len(res.PrevKvs))
+		}
+		if now := must(c.all(t, 0)); now.Count != 0 || now.Header.Revision != before+1 {
+			t.Errorf("revision %d still has %d keys", now.Header.Revision, now.Count)
+		}
+	})
+}
+
+func TestAPhysicalCompactionEndsTheEarlierRevisions(t *testing.T) {
+	withNode(t, func(t *testing.T, c caller) {
+		old := c.put(t, "k", "old")
+		must(c.Compact(t.Context(), &pb.CompactionRequest{Revision: c.put(t, "k", "new"), Physical: true}))
+		if _, err := c.all(t, old); !errors.Is(err, rpctypes.ErrGRPCCompacted) {
+			t.Errorf("a compacted revision is read with %v", err)
+		}
+	})
+}
