@@ -19,7 +19,7 @@ func appendElement(line []byte, t collection.Type, e collection.Element) []byte 
 		return appendPart(line, e.Value)
 	case collection.Set:
 		return appendPart(line, e.Name)
-	case collection.Hash:
+	case collection.Hash, collection.Namespace:
 		line = appendPart(append(appendPart(append(line, '['), e.Name), ','), e.Value)
 	case collection.SortedSet:
 		line = appendScore(append(appendPart(append(line, '['), e.Name), ','), collection.ScoreOf(e.Value))
@@ -53,6 +53,7 @@ func appendScore(line []byte, score float64) []byte {
 var forms = map[collection.Type]string{
 	collection.Hash: "[field, value]", collection.List: "a string", collection.Set: "a string",
 	collection.SortedSet: "[member, score]", collection.Stream: "[ID, field, value, …]",
+	collection.Namespace: "[name, value]",
 }
 
 // ParseElements parses the JSON array of a page, which follows offset earlier elements. A hash may also be
@@ -102,7 +103,7 @@ func (p *parser) element(t collection.Type, item any, index int) (e collection.E
 		e.Name, e.Value = collection.ListName(int64(index)), p.bytes(item)
 	case t == collection.Set:
 		e.Name = p.bytes(item)
-	case t == collection.Hash && p.require(len(parts) == 2):
+	case (t == collection.Hash || t == collection.Namespace) && p.require(len(parts) == 2):
 		e.Name, e.Value = p.bytes(parts[0]), p.bytes(parts[1])
 	case t == collection.SortedSet && p.require(len(parts) == 2):
 		e.Name, e.Value = p.bytes(parts[0]), collection.ScoreValue(p.score(parts[1]))

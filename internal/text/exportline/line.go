@@ -27,7 +27,7 @@ func AppendString(line []byte, key string, value []byte, expiry Expiry) []byte {
 // AppendPage appends the line of a page, which follows offset earlier elements of its collection.
 func AppendPage(line []byte, key string, page *collection.Patch, offset int, expiry Expiry) []byte {
 	elements, metadata := page.CutMetadata()
-	line = appendArray(fmt.Appendf(appendKey(line, key), `"%s":`, page.Type), page.Type, elements, appendElement)
+	line = appendArray(fmt.Appendf(appendKey(line, key), `"%s":`, FieldOf(page.Type)), page.Type, elements, appendElement)
 	if page.Type == collection.Stream {
 		line = fmt.Appendf(line, `,"last_id":"%s"`, page.LastID)
 	}
@@ -41,6 +41,14 @@ func AppendPage(line []byte, key string, page *collection.Patch, offset int, exp
 		line = append(line, `,"more":true`...)
 	}
 	return appendEnd(line, expiry)
+}
+
+// FieldOf returns the name of the field with the elements of a type. Consul's records use "namespace".
+func FieldOf(t collection.Type) string {
+	if t == collection.Namespace {
+		return "etcd"
+	}
+	return t.String()
 }
 
 type elementAppender func([]byte, collection.Type, collection.Element) []byte

@@ -49,12 +49,12 @@ type queue struct {
 	key      []byte
 	audience audience
 	entries  entrySet
-	poppers  [collection.Stream + 1]ageHeap // the waiting entries that pop, by type
-	readers  entrySet                       // those that do not
-	version  uint64                         // of the key in the last read
-	fresh    entrySet                       // added since the last read began
-	behind   entrySet                       // yet to be told that the key is empty
-	reserved int64                          // elements
+	poppers  [collection.Namespace + 1]ageHeap // the waiting entries that pop, by type
+	readers  entrySet                          // those that do not
+	version  uint64                            // of the key in the last read
+	fresh    entrySet                          // added since the last read began
+	behind   entrySet                          // yet to be told that the key is empty
+	reserved int64                             // elements
 	history
 
 	stale, reading bool

@@ -50,7 +50,7 @@ func (e *Executor) otherDatabases(ctx context.Context) (found []database.Number,
 		if err != nil {
 			return nil, asRangeDelete(fromClient(err))
 		}
-		if db, _ := database.Split(prefix.Key); db != 0 {
+		if db, _ := database.Split(prefix.Key); db != 0 && db != database.Namespaces {
 			found = append(found, db)
 		}
 	}

@@ -201,6 +201,9 @@ func (s *Server) check(ctx context.Context, op *kvv1.Operation, c *caller) error
 	if err := checkMarkedKeys(ctx, op); err != nil {
 		return err
 	}
+	if err := s.checkNamespaces(op); err != nil {
+		return err
+	}
 	if s.opts.Authorize == nil {
 		return nil
 	}

@@ -66,10 +66,15 @@ func (s keySpace) watchURL(param, value string) string {
 type namedKey struct {
 	Database keySpace
 	Name     string
+	// Namespace says that Name is that of an etcd namespace, which has no page of a key.
+	Namespace bool
 }
 
 // splitKey takes a stored key, which is how the cluster's diagnostics name one.
 func splitKey(stored string) namedKey {
+	if name, is := database.NamespaceOf(stored); is {
+		return namedKey{Name: name, Namespace: true}
+	}
 	db, key := database.Split(stored)
-	return namedKey{keySpace(db), key}
+	return namedKey{Database: keySpace(db), Name: key}
 }

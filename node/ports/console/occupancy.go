@@ -10,12 +10,12 @@ import (
 )
 
 // occupancy says which databases have keys.
-type occupancy [database.Count]bool
+type occupancy [database.Namespaces + 1]bool
 
 // findOccupancy reads one key of each database that has any, and skips the rest. It needs no quorum.
 func findOccupancy(ctx context.Context, e *executor.Executor) (occupied occupancy, _ error) {
 	from := ""
-	for range database.Count + 2 { // database 0 also lies before and after the others
+	for range len(occupied) + 2 { // database 0 also lies before and after the others
 		stored, err := firstStoredKey(ctx, e, from)
 		if stored == "" {
 			return occupied, err

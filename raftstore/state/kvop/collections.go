@@ -85,6 +85,9 @@ func Describe(head []byte) *kvv1.Collection {
 
 // NotAString is the error for a request that needs the value of a key which holds a collection.
 func NotAString(key []byte, c *kvv1.Collection) *kverr.Error {
+	if name, is := database.NamespaceOf(key); is {
+		return kverr.New(kverr.WrongType, "the key holds etcd namespace %s, not a string; read it through etcd's protocol", name)
+	}
 	return kverr.New(kverr.WrongType, "the key %.64q "+notAString, database.Key(key), collection.Type(c.Type))
 }
 

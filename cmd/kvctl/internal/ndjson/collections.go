@@ -144,6 +144,9 @@ type checksum struct {
 func (c *checksum) add(page *collection.Patch) {
 	c.of, c.incomplete, c.lastID = page.Type, page.Incomplete, max(c.lastID, string(page.LastID.Name()))
 	for _, e := range page.Elements {
+		if !page.Type.EqualInCopies(e) {
+			continue
+		}
 		if page.Type == collection.List { // only the order of its positions matters
 			e.Name = collection.ListName(c.count)
 		} else if page.Type == collection.Stream && !page.Type.IsMetadata(e) {

@@ -17,7 +17,7 @@ import (
 // names are the members of a record. Behind them are those of Consul's and redis-dump's.
 var (
 	names       = []string{"key", "key_base64", "value", "value_base64", "ttl_ms", "expires", "db"}
-	typeNames   = []string{"hash", "list", "set", "zset", "stream"} // in the order of collection.Type
+	typeNames   = []string{"hash", "list", "set", "zset", "stream", "etcd"} // in the order of collection.Type
 	pageNames   = append(slices.Clip(typeNames), "last_id", "metadata", "offset", "more")
 	ownNames    = slices.Concat(names, pageNames)
 	recordNames = append(slices.Clip(ownNames), "flags", "namespace", "partition", "type", "ttl", "size")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/text/kvjson"
 )
@@ -40,6 +41,10 @@ func (r *Record) bytes() int {
 }
 
 func (r *Record) setDatabase(text string) error {
+	if r.Page != nil && r.Page.Type == collection.Namespace && text == database.Namespaces.String() {
+		r.db = new(database.Namespaces)
+		return nil
+	}
 	db, err := database.Parse(text)
 	r.db = &db
 	return err

@@ -111,6 +111,9 @@ func NodeLabel(name, id string) string {
 
 // DescribeKey returns the quoted name of a stored key, and its database unless that is 0.
 func DescribeKey(stored string) string {
+	if name, is := database.NamespaceOf(stored); is {
+		return fmt.Sprintf("%q (etcd namespace)", name)
+	}
 	db, key := database.Split(stored)
 	if db == 0 {
 		return strconv.Quote(key)
@@ -145,6 +148,9 @@ func WarningLines(warnings []health.Problem) (lines []string) {
 
 // SplitKey returns a stored key as its clients know it, and what a table adds to name its database.
 func SplitKey(stored []byte) (key []byte, suffix string) {
+	if name, is := database.NamespaceOf(stored); is {
+		return []byte(name), " (etcd namespace)"
+	}
 	db, key := database.Split(stored)
 	if db == 0 {
 		return key, ""

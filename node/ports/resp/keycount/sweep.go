@@ -53,6 +53,9 @@ func (s *sweep) step(ctx context.Context, slots []shardmap.Arc, scan Scan) *[dat
 // add counts a key of the current slot.
 func (s *sweep) add(key Key) {
 	db, _ := database.Split(key.Name)
+	if db == database.Namespaces {
+		return
+	}
 	if s.slots[db] == nil {
 		s.slots[db] = make([]tally, shardmap.Slots)
 		for slot, t := range s.slots[0] {

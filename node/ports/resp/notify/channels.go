@@ -41,10 +41,10 @@ func channel(prefix string, db database.Number, name string) string {
 // publish passes the messages for an event on a stored key to send, in the order of Redis.
 func (c Classes) publish(e client.Event, send func(channel, payload, storedKey string)) {
 	event := events[e.Type]
-	if !c.has(event.class) {
+	db, key := database.Split(e.Key)
+	if !c.has(event.class) || db == database.Namespaces {
 		return
 	}
-	db, key := database.Split(e.Key)
 	if c.has("K") {
 		send(channel(keyspacePrefix, db, key), event.name, e.Key)
 	}

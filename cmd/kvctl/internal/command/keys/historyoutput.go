@@ -54,6 +54,9 @@ func describePatch(c output.Coding, value []byte) (steps []string, _ error) {
 	if patch.Replace {
 		steps = append(steps, "create")
 	}
+	if patch.Type == collection.Namespace {
+		return append(steps, "change keys or leases"), nil
+	}
 	for _, e := range patch.Elements {
 		steps = append(steps, describeElement(c, patch.Type, e))
 	}
