@@ -78,7 +78,7 @@ cluster: build ## build, start three nodes, load sample keys; may be repeated
 	@echo 'Try:   bin/kvctl put hello world && bin/kvctl get hello'
 	@echo '       bin/kvctl cluster status'
 	@echo '       bin/kvctl local kill n2 --dir $(CLUSTER) && bin/kvctl get hello'
-	@echo '       # The console, curl and redis-cli above use n1, and keep working too.'
+	@echo '       # The console, curl, redis-cli and etcdctl above keep working too.'
 	@echo '       bin/kvctl local up --dir $(CLUSTER)          # brings n2 back'
 	@echo 'Stop:  make cluster-down$(if $(filter-out .local-cluster,$(CLUSTER)), CLUSTER=$(CLUSTER))     (keeps the data in $(CLUSTER); add WIPE=1 to delete it)'
 

@@ -1,11 +1,13 @@
 package local
 
 import (
+	"context"
 	"net"
+	"os/exec"
 	"strings"
 )
 
-// clientPort is one of the optional listeners: the HTTP API and the Redis ports.
+// clientPort is one of the optional listeners: the HTTP API, the Redis ports and the etcd port.
 type clientPort struct {
 	name, flag string
 	// first is where the search starts in a cluster on the default gRPC ports. Other clusters let
@@ -14,13 +16,31 @@ type clientPort struct {
 	address func(*nodeState) *string
 }
 
-const sentinelFlag = "--redis-sentinel-listen"
+const (
+	sentinelFlag = "--redis-sentinel-listen"
+	etcdFlag     = "--etcd-listen"
+)
 
 var clientPorts = []clientPort{
 	{"HTTP", "--http-listen", 7601, func(n *nodeState) *string { return &n.HTTP }},
 	{"Redis", "--redis-listen", 7701, func(n *nodeState) *string { return &n.Redis }},
 	{"Redis Cluster", "--redis-cluster-listen", 7801, func(n *nodeState) *string { return &n.RedisCluster }},
 	{"Redis Sentinel", sentinelFlag, 7901, func(n *nodeState) *string { return &n.RedisSentinel }},
+	{"etcd", etcdFlag, 7201, func(n *nodeState) *string { return &n.Etcd }}, // 2379 is left to a real etcd
+}
+
+func (n *nodeState) forgetClientPorts() {
+	for _, port := range clientPorts {
+		*port.address(n) = ""
+	}
+}
+
+// lacksEtcdPort reports whether a kvnode is from before the etcd port, and would refuse its flag.
+func lacksEtcdPort(ctx context.Context, binary string) bool {
+	ctx, cancel := context.WithTimeout(ctx, flagCheckTimeout)
+	defer cancel()
+	help, err := exec.CommandContext(ctx, binary, "--help").CombinedOutput()
+	return err == nil && !strings.Contains(string(help), "etcd-listen")
 }
 
 // fixedPort returns the port's address if it is not ours to choose. The address is empty if the port

@@ -57,8 +57,8 @@ type Config struct {
 	NodeFlags []string
 	// FirstPort is where the search for free gRPC ports starts; gossip ports
 	// are searched from 100 below. 0 means where the first node is, or 7401.
-	// From 7401, the HTTP, Redis, Redis Cluster and Sentinel ports are searched from 7601,
-	// 7701, 7801 and 7901. With any other first port, the kernel picks them.
+	// From 7401, the HTTP, Redis, Redis Cluster, Sentinel and etcd ports are searched from 7601,
+	// 7701, 7801, 7901 and 7201. With any other first port, the kernel picks them.
 	FirstPort int
 	// Secure gives a new cluster certificates: nodes and clients need one. One that exists
 	// keeps those that it has.
@@ -236,6 +236,8 @@ type NodeStatus struct {
 	RedisClusterAddress string `json:"redis_cluster_address"`
 	// RedisSentinelAddress is the same for the port that reports itself as a Redis Sentinel.
 	RedisSentinelAddress string `json:"redis_sentinel_address"`
+	// EtcdAddress is the same for etcd clients.
+	EtcdAddress string `json:"etcd_address"`
 	// What the node answered, when it runs and answers.
 	NodeID  string `json:"node_id,omitempty"`
 	Phase   string `json:"phase,omitempty"`
@@ -274,6 +276,7 @@ func (c *Cluster) look(n *nodeState) NodeStatus {
 		Name: n.Name, State: n.describe(), Address: n.Listen, StartedAt: n.StartedAt,
 		DataDir: c.DataDir(n.Name), Log: c.LogPath(n.Name), gossip: n.Gossip,
 		HTTPAddress: n.HTTP, RedisAddress: n.Redis, RedisClusterAddress: n.RedisCluster, RedisSentinelAddress: n.RedisSentinel,
+		EtcdAddress: n.Etcd,
 	}
 	if s.State == stateRunning || s.State == statePaused {
 		s.PID, s.AdminAddress = n.Process.PID, n.Admin

@@ -88,10 +88,13 @@ func (c *Cluster) start(ctx context.Context, st *state, nodes []*nodeState, cfg 
 	free := newPorts(cfg.FirstPort, st.Nodes)
 	defer free.release()
 	free.nodeFlags = st.NodeFlags
+	if lacksEtcdPort(ctx, binary) {
+		free.nodeFlags = append(slices.Clone(st.NodeFlags), etcdFlag+"=off") // which leaves the port without an address
+	}
 	for _, n := range nodes {
 		if slices.Contains(cfg.Readdress, n.Name) {
 			n.Listen, n.Gossip = "", "" // the ports stay in use for others
-			n.HTTP, n.Redis, n.RedisCluster, n.RedisSentinel = "", "", "", ""
+			n.forgetClientPorts()
 		}
 	}
 	for round := 1; ; round++ {
@@ -170,8 +173,8 @@ func (c *Cluster) checkFlags(ctx context.Context, st *state, binary string) erro
 	defer cancel()
 	n := *st.Nodes[0] // the flags are the same for all
 	n.Listen, n.Gossip = cmp.Or(n.Listen, "127.0.0.1:7401"), cmp.Or(n.Gossip, "127.0.0.1:7501")
-	n.HTTP, n.Redis, n.RedisCluster, n.RedisSentinel = "", "", "", "" // binary may be older than the one that had them
-	home := filepath.Dir(c.LogPath(n.Name))                           // relative paths in flags lead from there
+	n.forgetClientPorts()                   // binary may be older than the one that had them
+	home := filepath.Dir(c.LogPath(n.Name)) // relative paths in flags lead from there
 	if err := os.MkdirAll(home, 0o755); err != nil {
 		return err
 	}

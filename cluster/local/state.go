@@ -51,6 +51,7 @@ type nodeState struct {
 	Redis         string `json:"redis_address,omitempty"`
 	RedisCluster  string `json:"redis_cluster_address,omitempty"`
 	RedisSentinel string `json:"redis_sentinel_address,omitempty"`
+	Etcd          string `json:"etcd_address,omitempty"`
 }
 
 func (c *Cluster) statePath() string { return filepath.Join(c.dir, "cluster.json") }

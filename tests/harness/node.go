@@ -19,6 +19,7 @@ type Node struct {
 	Admin   string // of its admin listener
 	Redis   string // of its plain Redis port, if it has one
 	HTTP    string // of its HTTP API, if it has one
+	Etcd    string // of its etcd port, if it has one
 	Files   int    // that it may have open; 0 for as many as this process
 
 	t      *testing.T

@@ -29,6 +29,7 @@ type Config struct {
 	Kvnode    string   // the program with which the nodes begin; empty for this build
 	Redis     bool     // the nodes have a plain Redis port, 30 above that of gRPC
 	HTTP      bool     // the nodes serve the HTTP API, 40 above the port of gRPC
+	Etcd      bool     // the nodes have the etcd port, 50 above that of gRPC
 	Unformed  bool     // the test forms the cluster itself
 	// Prepare makes a node's directory ready before its first start; nil for nothing.
 	Prepare func(node int, dir string)
@@ -97,6 +98,10 @@ func (c *Supervised) newNode(i int) *Node {
 	if c.cfg.HTTP {
 		n.HTTP = address(40)
 		n.args = append(n.args, "--http-listen", n.HTTP)
+	}
+	if c.cfg.Etcd {
+		n.Etcd = address(50)
+		n.args = append(n.args, "--etcd-listen", n.Etcd)
 	}
 	if i > 0 {
 		n.args = append(n.args, "--join", c.Nodes[0].Address)

@@ -148,7 +148,7 @@ func (n *node) parse(args []string) error {
 	flags.StringVar(&n.admin, "admin-listen", "", "")
 	flags.StringVar(&n.version, "fake-version", "fake", "what to answer for a version")
 	flags.Bool("fault-injection", false, "it takes no faults")
-	for _, name := range []string{"http-listen", "redis-listen", "redis-cluster-listen", "redis-sentinel-listen"} {
+	for _, name := range []string{"http-listen", "redis-listen", "redis-cluster-listen", "redis-sentinel-listen", "etcd-listen"} {
 		flags.String(name, "", "nothing listens there")
 	}
 	join := flags.String("join", "", "")

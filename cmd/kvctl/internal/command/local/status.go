@@ -20,16 +20,16 @@ func localStatusCommand(env *cmdenv.Env, f *localFlags) *cobra.Command {
 		Long: `Show the node processes and the status that each reports. STATE is running, paused, dead (exited
 unexpectedly), stopped or new. Below the table are the reason that each dead node logged, the
 cluster's directory, the --node-binary and node flags from kvctl local up that apply at the next
-start, and the addresses of the HTTP API and the Redis ports.
+start, and the addresses of the HTTP API, the Redis ports and the etcd port.
 
 ADMIN is the node's admin address, which serves /metrics, /readyz, /debug/pprof/ and more. It uses
 a free port, chosen at each start, unless you passed --admin-listen as a node flag to kvctl local
 up.
 
 -o json prints dir and nodes. Each node has name, state, pid, address, admin_address, started_at,
-data_dir, log, http_address, redis_address, redis_cluster_address, redis_sentinel_address, node_id,
-phase, version and problem. A dead node also has exit, with the reason and, if the node logged
-it, the code.
+data_dir, log, http_address, redis_address, redis_cluster_address, redis_sentinel_address,
+etcd_address, node_id, phase, version and problem. A dead node also has exit, with the reason and, if
+the node logged it, the code.
 
 For shards and leaders, see kvctl cluster status.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -87,6 +87,7 @@ func printLocalStatus(out *output.Printer, c *local.Cluster, nodes []local.NodeS
 	ports += addressLine("redis", nodes, func(n local.NodeStatus) string { return n.RedisAddress })
 	ports += addressLine("redis-cluster", nodes, func(n local.NodeStatus) string { return n.RedisClusterAddress })
 	ports += addressLine("sentinel", nodes, func(n local.NodeStatus) string { return n.RedisSentinelAddress })
+	ports += addressLine("etcd", nodes, func(n local.NodeStatus) string { return n.EtcdAddress })
 	if ports != "" {
 		footer += "\n" + ports
 	}

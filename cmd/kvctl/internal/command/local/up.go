@@ -37,11 +37,11 @@ restart from their data, paused nodes resume, and a higher --nodes adds nodes.
 
 The context "local" becomes current, so later commands such as kvctl put use this cluster.
 
-Each node also serves the HTTP API and plain, Cluster and Sentinel clients of Redis, on loopback ports
-from 7601, 7701, 7801 and 7901. With another --first-port, the kernel picks these ports. A node
-keeps them across restarts while they are free. The command prints the web console's address and a
-curl and a redis-cli line to try, and kvctl local status lists all addresses. A node flag such as
---redis-listen off disables a port.
+Each node also serves etcd clients, the HTTP API and plain, Cluster and Sentinel clients of Redis, on
+loopback ports from 7201, 7601, 7701, 7801 and 7901. With another --first-port, the kernel picks these
+ports. A node keeps them across restarts while they are free. The command prints the web console's
+address and lines for curl, redis-cli and etcdctl to try, and kvctl local status lists all addresses.
+A node flag such as --redis-listen off disables a port.
 
 Flags after -- are saved and passed to every kvnode that starts from now on, until you replace
 them. A -- with nothing after it clears them, and kvctl local status shows them. If kvnode rejects
@@ -147,25 +147,35 @@ try        kvctl put hello world%s
 	return err
 }
 
-// clientPortExamples returns the console's address, a curl command and a redis-cli command, each on
-// a labeled line, for the first node that has the port. certs is the directory of the user's
+// clientPortExamples returns the console's address, and commands for curl, redis-cli and etcdctl, each on
+// a labeled line. Only etcdctl takes more than the first node that has the port. certs is the directory of the user's
 // certificate, or empty without TLS.
 func clientPortExamples(nodes []local.NodeStatus, certs string) string {
-	scheme, curlTLS, redisTLS := "http", "", ""
+	scheme := "http"
+	var files, redisTLS string
 	if certs != "" {
 		file := func(name string) string { return output.ShellQuote(filepath.Join(certs, name)) }
-		files := fmt.Sprintf(" --cacert %s --cert %s --key %s", file("ca.crt"), file("user.crt"), file("user.key"))
-		scheme, curlTLS, redisTLS = "https", files, " --tls"+files
+		files = fmt.Sprintf(" --cacert %s --cert %s --key %s", file("ca.crt"), file("user.crt"), file("user.key"))
+		scheme, redisTLS = "https", " --tls"+files
 	}
 	var lines string
 	if i := slices.IndexFunc(nodes, func(n local.NodeStatus) bool { return n.HTTPAddress != "" }); i >= 0 {
 		origin := scheme + "://" + nodes[i].HTTPAddress
 		lines += fmt.Sprintf("console    %s/ui/\n", origin)
-		lines += fmt.Sprintf("http       curl%s -X PUT -d world %s\n", curlTLS, output.ShellQuote(origin+"/v1/kv/hello"))
+		lines += fmt.Sprintf("http       curl%s -X PUT -d world %s\n", files, output.ShellQuote(origin+"/v1/kv/hello"))
 	}
 	if i := slices.IndexFunc(nodes, func(n local.NodeStatus) bool { return n.RedisAddress != "" }); i >= 0 {
 		host, port, _ := net.SplitHostPort(nodes[i].RedisAddress) // the node listens there, so it is valid
 		lines += fmt.Sprintf("redis      redis-cli%s -h %s -p %s GET hello\n", redisTLS, output.ShellQuote(host), port)
+	}
+	var endpoints []string
+	for _, n := range nodes {
+		if n.EtcdAddress != "" {
+			endpoints = append(endpoints, n.EtcdAddress)
+		}
+	}
+	if len(endpoints) > 0 {
+		lines += fmt.Sprintf("etcd       etcdctl%s --endpoints %s put hello world\n", files, output.ShellQuote(strings.Join(endpoints, ",")))
 	}
 	return lines
 }
