@@ -93,9 +93,13 @@ func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
 		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Slow: n.repelsClients, Verdict: n.verdict,
 		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 	})
+	if err != nil {
+		return err
+	}
+	s.namespaces = n.ports.NamespaceAdmin()
 	s.peer.Ports = n.ports
 	s.peer.Server = &forward.Server{Dir: n.dir, Maps: n.maps, KV: n.kv}
-	return err
+	return nil
 }
 
 // buildControlPlane builds the controller, and the services that act through it.

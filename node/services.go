@@ -38,6 +38,7 @@ type services struct {
 	peer         peerService
 	settings     settings.Service
 	quotas       *quotas.Service
+	namespaces   adminv1.NamespacesServer
 	resharding   control.Resharding
 	restores     cuts.RestoreService
 	restoreSteps *restoresteps.Service
@@ -62,6 +63,7 @@ func (s *services) register(server grpc.ServiceRegistrar) {
 	adminv1.RegisterClientsServer(server, &s.admin)
 	adminv1.RegisterSettingsServer(server, s.settings)
 	adminv1.RegisterQuotasServer(server, s.quotas)
+	adminv1.RegisterNamespacesServer(server, s.namespaces)
 	adminv1.RegisterReshardingServer(server, s.resharding)
 	adminv1.RegisterRestoresServer(server, s.restores)
 	adminv1.RegisterSharedRestoresServer(server, s.restoreSteps)
@@ -84,6 +86,7 @@ func (s *services) registerForConsole(server grpc.ServiceRegistrar) {
 	adminv1.RegisterClientsServer(server, &s.admin)
 	adminv1.RegisterSettingsServer(server, s.settings)
 	adminv1.RegisterQuotasServer(server, s.quotas)
+	adminv1.RegisterNamespacesServer(server, s.namespaces)
 	adminv1.RegisterMaintenanceServer(server, s.maintenance)
 }
 

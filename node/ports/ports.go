@@ -39,6 +39,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports/etcd"
 	"github.com/ringfort/ringfort/node/ports/httpapi"
 	"github.com/ringfort/ringfort/node/ports/keyspaceapi"
+	"github.com/ringfort/ringfort/node/ports/namespaceadmin"
 	"github.com/ringfort/ringfort/node/ports/resp"
 	"github.com/ringfort/ringfort/node/ports/resp/advisorylock"
 	"github.com/ringfort/ringfort/node/ports/resp/notify"
@@ -141,6 +142,11 @@ func New(o Options) (p *Ports, err error) {
 
 // Keyspace returns the gRPC service for scans and watches across all shards.
 func (p *Ports) Keyspace() kvv1.KeyspaceServer { return p.keyspace }
+
+// NamespaceAdmin returns the gRPC service that manages etcd namespaces.
+func (p *Ports) NamespaceAdmin() adminv1.NamespacesServer {
+	return &namespaceadmin.Service{Executor: p.executor, Namespaces: p.namespaces}
+}
 
 func (p *Ports) leaderOf(key []byte) shardmap.NodeID {
 	record, _ := p.o.Maps.Map().Lookup(shardmap.SlotOf(key))

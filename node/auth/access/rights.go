@@ -125,6 +125,8 @@ var ofMethod = map[string]Right{
 
 	adminv1.Clients_ListClients_FullMethodName: View,
 
+	adminv1.Namespaces_ListNamespaces_FullMethodName: View,
+
 	adminv1.Admin_LogLevel_FullMethodName:       Operate,
 	adminv1.Admin_TransferLeader_FullMethodName: Operate,
 	adminv1.Admin_VerifyReplica_FullMethodName:  Operate,

@@ -43,6 +43,7 @@ type Conn struct {
 	adminv1.DeleteJobsClient
 	adminv1.HistoryClient
 	adminv1.MaintenanceClient
+	adminv1.NamespacesClient
 	adminv1.NodeBackupsClient
 	adminv1.QuotasClient
 	adminv1.ReshardingClient
@@ -77,7 +78,8 @@ func (c *Cluster) open(address string) (Conn, error) {
 		adminv1.NewAdminClient(conn), adminv1.NewBackupsClient(conn), adminv1.NewBackupKeysClient(conn),
 		adminv1.NewClientsClient(conn), adminv1.NewDeleteJobsClient(conn),
 		adminv1.NewHistoryClient(conn),
-		adminv1.NewMaintenanceClient(conn), adminv1.NewNodeBackupsClient(conn), adminv1.NewQuotasClient(conn), adminv1.NewReshardingClient(conn),
+		adminv1.NewMaintenanceClient(conn), adminv1.NewNamespacesClient(conn),
+		adminv1.NewNodeBackupsClient(conn), adminv1.NewQuotasClient(conn), adminv1.NewReshardingClient(conn),
 		adminv1.NewRestoresClient(conn), adminv1.NewSetAsideClient(conn), adminv1.NewSettingsClient(conn),
 		adminv1.NewSharedRestoresClient(conn), adminv1.NewStandbyClient(conn),
 		func() { conn.Close() },

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/keys"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/local"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/lock"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/namespace"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/node"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/quota"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/command/settings"
@@ -61,7 +62,7 @@ To get started:
 	group("data", keys.SnapshotCommand(env), keys.JobCommand(env), transfer.ExportCommand(env), transfer.ImportCommand(env))
 	group("clusters", cluster.Command(env), node.Command(env), shard.Command(env), settings.Command(env), backup.Command(env), standby.Command(env))
 	group("clusters", inspect.TopCommand(env), inspect.CacheCommand(env), inspect.SlowlogCommand(env), inspect.ClientsCommand(env))
-	group("clusters", access.Command(env), access.UserCommand(env), access.RoleCommand(env), quota.Command(env))
+	group("clusters", access.Command(env), access.UserCommand(env), access.RoleCommand(env), quota.Command(env), namespace.Command(env))
 	group("clusters", cmdline.Offline(cert.Command(env)), cmdline.Offline(local.Command(env)))
 	group("other", inspect.DebugCommand(env), bench.Command(env), cmdline.Offline(torture.Command(env)))
 	group("other", cmdline.Offline(completionCommand(env)), versionCommand(env))
