@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/data/namespaces"
 	"github.com/ringfort/ringfort/node/ports/etcd/kv"
 	"github.com/ringfort/ringfort/node/ports/etcd/session"
+	"github.com/ringfort/ringfort/node/ports/etcd/watch"
 )
 
 // Options configure a Server.
@@ -26,6 +27,7 @@ type Options struct {
 type Server struct {
 	o       Options
 	grpc    *grpc.Server
+	watches *watch.Server
 	running sync.WaitGroup
 }
 
@@ -34,6 +36,8 @@ func Start(o Options) *Server {
 	s := &Server{o: o}
 	s.grpc = grpc.NewServer(grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream), grpc.WaitForHandlers(true))
 	pb.RegisterKVServer(s.grpc, kv.Server{})
+	s.watches = watch.New(o.Executor)
+	pb.RegisterWatchServer(s.grpc, s.watches)
 	s.running.Go(func() { _ = s.grpc.Serve(o.Listener) })
 	return s
 }
@@ -73,6 +77,8 @@ func (s sessionStream) Context() context.Context { return s.ctx }
 
 // Shutdown returns when no handler runs.
 func (s *Server) Shutdown(context.Context) error {
+	s.watches.Stop()
+	defer s.watches.Wait()
 	s.grpc.Stop()
 	s.running.Wait()
 	return nil
