@@ -29,6 +29,7 @@ const (
 	ErrNotImporting
 	// ErrUnready asks the caller to send [Step] until that has no more to do, and then to try again.
 	ErrUnready
+	ErrOtherImport
 )
 
 var refusalTexts = map[Refusal]string{
@@ -43,6 +44,7 @@ var refusalTexts = map[Refusal]string{
 	ErrNamespaceExists: "the namespace already exists",
 	ErrImporting:       "the namespace serves no clients until kvctl namespace import has finished",
 	ErrNotImporting:    "the namespace is not being imported",
+	ErrOtherImport:     "another import has taken over the namespace",
 	ErrUnready:         "the namespace is finishing a large deletion or a restore",
 }
 
