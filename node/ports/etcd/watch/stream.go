@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/data/namespaces"
 	"github.com/ringfort/ringfort/node/ports/etcd/session"
 )
 
@@ -40,12 +41,18 @@ var (
 
 var errSlow = kverr.New(kverr.Unavailable, "the watch stream was ended to free memory, because it was read too slowly; resume from the last revision")
 
+// caller is the part of *session.Session that a stream needs.
+type caller interface {
+	Header(revision int64) *pb.ResponseHeader
+	Authorize(context.Context, access.Right, mvcc.Span) error
+}
+
 // stream is one call of Watch.
 type stream struct {
 	*subscriber
 	ctx     context.Context
 	rpc     pb.Watch_WatchServer
-	session *session.Session
+	session caller
 	slow    *clientmem.Wait
 	memory  *clientmem.Account // of the watchers
 
@@ -57,10 +64,15 @@ type stream struct {
 
 // Watch implements pb.WatchServer.
 func (s *Server) Watch(rpc pb.Watch_WatchServer) error {
+	c := session.From(rpc.Context())
+	return s.watch(rpc, c.Namespace, c)
+}
+
+func (s *Server) watch(rpc pb.Watch_WatchServer, n namespaces.Namespace, c caller) error {
 	ctx, end := context.WithCancelCause(rpc.Context())
 	defer end(nil)
-	t := &stream{ctx: ctx, rpc: rpc, session: session.From(ctx), byID: make(map[int64]*watcher)}
-	t.subscriber = s.newSubscriber(ctx, t.session.Namespace, t)
+	t := &stream{ctx: ctx, rpc: rpc, session: c, byID: make(map[int64]*watcher)}
+	t.subscriber = s.newSubscriber(ctx, n, t)
 	t.memory = t.pool.NewAccount()
 	t.slow = t.pool.NewWait(func() { end(errSlow) }, t.queue.memory, t.sending)
 	t.slow.Backlog = clientmem.Allowance // the queue can begin to grow during a wait
