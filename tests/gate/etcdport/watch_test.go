@@ -7,9 +7,17 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
 )
+
+// watchedShard is the only data shard of a cluster.
+const watchedShard shardmap.ShardID = 2
 
 // watchStream is one call of Watch.
 type watchStream struct {
@@ -86,5 +94,78 @@ func TestEW1_AWatchReplaysAndThenFollows(t *testing.T) {
 		s.expect("a="+large+"@2", "b=1@3")
 		c.put(t, "c", "2")
 		s.expect("c=2@4")
+	})
+}
+
+func (s watchStream) expectProgress(revision int64) {
+	s.t.Helper()
+	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
+	if res := must(s.Recv()); res.WatchId != -1 || res.Header.Revision != revision {
+		s.t.Fatalf("the progress is %v, want revision %d", res, revision)
+	}
+}
+
+func TestEW1_WatchesOutlastElectionsMovesSplitsAndMerges(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 4, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		var streams []watchStream
+		for i := range c.Servers {
+			streams = append(streams, newCaller(t, c, i).openWatchStream(t))
+			streams[i].watchAll(0)
+		}
+		writer := newCaller(t, c, 0)
+		check := func(after string) {
+			revision := writer.put(t, "k", after)
+			for _, s := range streams {
+				s.expect(fmt.Sprintf("k=%s@%d", after, revision))
+				s.expectProgress(revision)
+			}
+		}
+		with, without := c.Holders(watchedShard)
+		for _, s := range with {
+			c.LeadBy(t, watchedShard, s)
+			check("an election")
+		}
+		must(c.Move(t, watchedShard, with[0], without[0]))
+		check("a move")
+		at := shardmap.SlotOf(database.NamespaceKey(database.DefaultNamespace))
+		must(c.Split(t, &adminv1.SplitShardRequest{Shard: uint64(watchedShard), At: uint32(at)}))
+		check("a split")
+		must(c.Merge(t, &adminv1.MergeShardRequest{Shard: uint64(watchedShard), Right: uint64(watchedShard + 1)}))
+		check("a merge")
+	})
+}
+
+func TestEW5_ANodeThatIsCutOffEndsItsWatches(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 3, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		c.LeadBy(t, watchedShard, c.Servers[0])
+		s := newCaller(t, c, 0).openWatchStream(t)
+		s.watchAll(0)
+		c.Network.CutBoth(0, 1)
+		c.Network.CutBoth(0, 2)
+		if res, err := s.Recv(); status.Code(err) != codes.Unavailable {
+			t.Errorf("the stream goes on with %v, %v", res, err)
+		}
+		c.Network.HealBoth(0, 1)
+		c.Network.HealBoth(0, 2)
+	})
+}
+
+func TestEW5_RemovingANamespaceCancelsItsWatchers(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		user := newCaller(t, c, 0)
+		user.put(t, "k", "old")
+		s := user.openWatchStream(t)
+		revision := s.watchAll(0)
+		admin := c.Conn(0)
+		defer admin.Close()
+		must(adminv1.NewNamespacesClient(admin).RemoveNamespace(t.Context(), &adminv1.RemoveNamespaceRequest{Name: database.DefaultNamespace}))
+		for range 3 {
+			user.put(t, "k", "new")
+		}
+		if res := must(s.Recv()); !res.Canceled || res.CompactRevision <= revision+1 || res.CancelReason == "" {
+			t.Errorf("the watcher gets %v", res)
+		}
+		s.watchAll(4)
+		s.expect("k=new@4")
 	})
 }
