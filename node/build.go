@@ -91,6 +91,7 @@ func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
 		Groups: n.Store().Groups, SyncTime: n.Store().Engine().Log().SyncTime, Poll: s.admin.Collector.Poll,
 		KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
 		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Slow: n.repelsClients, Verdict: n.verdict,
+		Led: n.newServingView().Led, DiskFull: func() bool { return n.Store().Engine().Space().Level() != diskspace.OK },
 		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 	})
 	if err != nil {

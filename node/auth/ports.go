@@ -21,6 +21,9 @@ func (g *Guard) Authenticate(ctx context.Context, c executor.Credentials) (conte
 	if err == nil {
 		err = g.o.Gate.Call(caller, access.Keys)
 	}
+	if err == nil && c.Strict {
+		err = g.o.Gate.CheckToken(caller)
+	}
 	// The gate takes the holder of a malformed token for somebody who has presented nothing.
 	if kverr.KindOf(err) == kverr.Unauthenticated && c.Token != "" && len(c.Certificates) == 0 && caller.Name() == "" {
 		err = kverr.New(kverr.Unauthenticated, "the token is invalid: check that it is complete, or create one with kvctl user token NAME")

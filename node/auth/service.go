@@ -156,6 +156,11 @@ func (s *AccessService) checkAccess(ctx context.Context, table *adminv1.AccessTa
 			return err
 		}
 	}
+	if access.UsesNamespaces(table) {
+		if err := feature.Namespaces.Require(s.Maps.Map().Level()); err != nil {
+			return err
+		}
+	}
 	// The deletions are checked once they are merged, and make room if the table is full.
 	own := &adminv1.AccessTable{Mode: table.GetMode(), Users: table.GetUsers(), Roles: table.GetRoles()}
 	if err := access.Validate(own); err != nil || table.GetMode() != adminv1.AccessMode_ACCESS_MODE_ENFORCE {

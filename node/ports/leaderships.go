@@ -65,6 +65,7 @@ func (p *Ports) Leaderships(_ context.Context, req *peerv1.LeadershipsRequest) (
 	}
 	response := &peerv1.LeadershipsResponse{NodeId: string(p.o.Self.ID), RedisClusterAddress: p.o.Listeners.redisClusterAddress}
 	response.HttpAddress = p.o.Listeners.httpAddress
+	response.EtcdAddress = p.o.Listeners.etcdAddress
 	if p.o.Verdict().NotReady == "" {
 		response.RedisAddress, response.RedisSentinelAddress = p.o.Listeners.redisAddress, p.o.Listeners.redisSentinelAddress
 	}

@@ -104,7 +104,7 @@ func (ls *Listeners) listener(name string) net.Listener {
 	case l == nil:
 		return nil
 	case name == etcdPort:
-		return l
+		return ls.signpost.Listen(l, etcdPort, wrongport.Etcd)
 	case name == httpPort:
 		return ls.signpost.Listen(l, "HTTP", wrongport.HTTP)
 	case name == redisSentinelPort:

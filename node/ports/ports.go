@@ -75,6 +75,8 @@ type Options struct {
 	Slow      func(shardmap.NodeID) bool // whether a node is marked as slow, or has faulty links
 	Poll      func(context.Context, []shardmap.Node) []peers.Status
 	Verdict   func() serving.Verdict
+	Led       func(shardmap.Record) bool // whether this node reaches a leader of a shard
+	DiskFull  func() bool
 	Version   string
 	Memory    uint64 // what the process may use, or 0
 	Clock     clock.Clock
@@ -198,7 +200,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 		})
 	}
 	if l := p.tracked(etcdPort); l != nil {
-		p.etcd = etcd.Start(etcd.Options{Listener: l, Executor: p.executor, Namespaces: p.namespaces})
+		p.etcd = etcd.Start(p.etcdOptions(l))
 	}
 	for _, c := range p.o.Listeners.Connections() {
 		p.o.Logger.Info("serving clients", "port", c.Port, "address", p.o.Listeners.byName[c.Port].Addr().String())

@@ -18,6 +18,7 @@ func (ls *Listeners) newSignpost(cfg *config.Config, grpcAddress string) wrongpo
 		wrongport.GRPC:  signFor("--listen", cfg.Listen, cfg.Advertise, grpcAddress),
 		wrongport.HTTP:  signFor("--http-listen", cfg.HTTPListen, cfg.AdvertiseHTTP, ls.httpAddress),
 		wrongport.Redis: redis,
+		wrongport.Etcd:  signFor("--etcd-listen", cfg.EtcdListen, cfg.AdvertiseEtcd, ls.etcdAddress),
 	}}
 }
 

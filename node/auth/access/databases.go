@@ -8,12 +8,19 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 )
 
-// byDatabase has the prefixes that a user may read, or write, in each database (DB5).
-type byDatabase [database.Namespaces + 1]prefixes
+// byDatabase has the prefixes that a user may read, or write, in each database (DB5). No rule adds to
+// the entry of database.Namespaces, whose stored keys hold whole namespaces.
+type byDatabase [insideNamespace + 1]prefixes
+
+// insideNamespace is the entry for the keys of the user's own etcd namespace.
+const insideNamespace = database.Namespaces + 1
 
 var everyKey = prefixes{""}
 
 func (g *grants) addRules(db database.Number, rules []*adminv1.AccessRule) {
+	if db == database.Namespaces {
+		db = insideNamespace
+	}
 	for _, rule := range rules {
 		if rule.GetRead() {
 			g.read[db] = append(g.read[db], string(rule.GetPrefix()))
@@ -40,7 +47,7 @@ func (b *byDatabase) uncovered(db database.Number, from, to []byte) (database.Nu
 	if db != database.All {
 		return db, !b[db].cover(from, to) && !b[db].coverQueueRange(from, to)
 	}
-	i := slices.IndexFunc(b[:], func(ps prefixes) bool { return !ps.cover(nil, nil) })
+	i := slices.IndexFunc(b[:insideNamespace], func(ps prefixes) bool { return !ps.cover(nil, nil) })
 	return database.Number(i), i >= 0
 }
 
@@ -49,6 +56,9 @@ func inDatabase(stored []byte) (words, flag string) {
 	db, _ := database.Split(stored)
 	if db == 0 {
 		return "", ""
+	}
+	if db == database.Namespaces {
+		return " in the stored form of the etcd namespaces", " --may backup"
 	}
 	return fmt.Sprintf(" in database %d", db), fmt.Sprintf(" --databases %d", db)
 }

@@ -162,7 +162,7 @@ func (g *Gate) MayWriteAny(c *Caller) bool {
 	if free || t == nil || c.by(t).grants == nil {
 		return free
 	}
-	for _, granted := range c.by(t).grants.write {
+	for _, granted := range c.by(t).grants.write[:database.Count] {
 		if len(granted) > 0 {
 			return true
 		}
@@ -257,7 +257,19 @@ func (g *Gate) identify(c *Caller) error {
 	case t == nil:
 		return errNoTable
 	case !t.knows(c):
-		return kverr.New(kverr.Unauthenticated, "the token is invalid or has been revoked: create one with kvctl user token NAME")
+		return errInvalidToken
+	}
+	return nil
+}
+
+// CheckToken refuses a caller without a valid token, whether or not the node requires credentials.
+func (g *Gate) CheckToken(c *Caller) error {
+	t := g.table.Load()
+	switch {
+	case t == nil:
+		return errNoTable
+	case !c.withToken || !t.knows(c):
+		return errInvalidToken
 	}
 	return nil
 }
@@ -268,6 +280,7 @@ func (t *table) knows(c *Caller) bool {
 }
 
 var (
+	errInvalidToken  = kverr.New(kverr.Unauthenticated, "the token is invalid or has been revoked: create one with kvctl user token NAME")
 	errUnknownCaller = kverr.New(kverr.Unauthenticated,
 		"a user certificate or token is required, but none was presented: pass a certificate with kvctl --certs DIR, or create one with kvctl cert user NAME")
 	errNoTable = kverr.New(kverr.Unavailable,

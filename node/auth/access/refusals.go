@@ -42,6 +42,11 @@ type refusal struct {
 // refuse notes that a caller lacks a right, and returns the refusal. In report mode there is
 // none, but for a caller who is shut out.
 func (g *Gate) refuse(t *table, c *Caller, right Right, key []byte) error {
+	return g.refuseWith(t, c, right, key, inDatabase)
+}
+
+// refuseWith is refuse with another way to say where the key is.
+func (g *Gate) refuseWith(t *table, c *Caller, right Right, key []byte, place func(key []byte) (words, flag string)) error {
 	if t == nil {
 		return errNoTable
 	}
@@ -71,7 +76,7 @@ func (g *Gate) refuse(t *table, c *Caller, right Right, key []byte) error {
 	case right == RootOnly:
 		return kverr.New(kverr.Denied, "user %s is not permitted to do this: it requires user %s, whose certificate is in certs/%s", c.name, Root, Root)
 	case right == Read || right == Write:
-		where, flag := inDatabase(key)
+		where, flag := place(key)
 		return kverr.New(kverr.Denied, "user %s lacks %s permission for this key or range%s: grant it with kvctl role set ROLE%s --%s PREFIX; %s",
 			c.name, right, where, flag, right, roleSetReplaces)
 	}

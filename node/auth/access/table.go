@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,6 +38,7 @@ type grants struct {
 	read, write byDatabase
 	rights      rightSet
 	disabled    bool
+	namespace   string
 	tokens      []usertoken.Sum
 }
 
@@ -54,7 +56,7 @@ func newTable(source *adminv1.AccessTable, version uint64) (*table, error) {
 		t.deleted[user.GetName()] = time.UnixMicro(int64(user.GetDeletedUs()))
 	}
 	for _, user := range source.GetUsers() {
-		g := &grants{disabled: user.GetDisabled()}
+		g := &grants{disabled: user.GetDisabled(), namespace: user.GetNamespace()}
 		for _, name := range user.GetRoles() {
 			g.addRules(0, roles[name].GetRules())
 			for _, other := range roles[name].GetDatabases() {
@@ -90,8 +92,8 @@ func Validate(t *adminv1.AccessTable) error {
 			return err
 		}
 		for _, other := range role.GetDatabases() {
-			if n := other.GetDatabase(); n == 0 || n >= uint32(database.Count) {
-				return invalid("role %s: rules for other databases must name one from 1 to %d, not %d", role.GetName(), database.Count-1, n)
+			if n := other.GetDatabase(); n == 0 || n > uint32(database.Namespaces) {
+				return invalid("role %s: rules for other databases must name etcd or one from 1 to %d, not %d", role.GetName(), database.Count-1, n)
 			}
 		}
 		for _, right := range role.GetRights() {
@@ -111,6 +113,9 @@ func Validate(t *adminv1.AccessTable) error {
 		}
 		if err := userlimit.Validate(user); err != nil {
 			return err
+		}
+		if err := database.CheckNamespace(cmp.Or(user.GetNamespace(), database.DefaultNamespace)); err != nil {
+			return invalid("user %s: %v", name, err)
 		}
 		if len(user.GetTokens()) > maxTokens {
 			return invalid("user %s has %d tokens; the limit is %d", name, len(user.GetTokens()), maxTokens)

@@ -93,9 +93,10 @@ func describeUser(user *adminv1.AccessUser) any {
 		created = append(created, time.UnixMicro(int64(token.GetCreatedUs())).UTC().Format(time.RFC3339Nano))
 	}
 	return struct {
-		Roles    []string            `json:"roles,omitempty"`
-		Disabled bool                `json:"disabled,omitempty"`
-		Tokens   []string            `json:"tokens,omitempty"`
-		Limits   *adminv1.UserLimits `json:"limits,omitempty"`
-	}{user.GetRoles(), user.GetDisabled(), created, user.GetLimits()}
+		Roles     []string            `json:"roles,omitempty"`
+		Disabled  bool                `json:"disabled,omitempty"`
+		Tokens    []string            `json:"tokens,omitempty"`
+		Limits    *adminv1.UserLimits `json:"limits,omitempty"`
+		Namespace string              `json:"namespace,omitempty"`
+	}{user.GetRoles(), user.GetDisabled(), created, user.GetLimits(), user.GetNamespace()}
 }

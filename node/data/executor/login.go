@@ -22,6 +22,8 @@ type Credentials struct {
 	Remote       string // the client's address, for the audit log
 	Token        string
 	Certificates []*x509.Certificate // from the TLS handshake, not yet verified
+	// Strict refuses an invalid token even on a node that requires no credentials.
+	Strict bool
 }
 
 // Guard decides and audits who may do what, as for gRPC calls.

@@ -25,7 +25,9 @@ func checkHost(hosts hostnames.Set, host string) error {
 
 // checkOrigin refuses a request that a browser has made for a page of another origin (H1). Unlike
 // http.CrossOriginProtection, it also applies to reads.
-func checkOrigin(r *http.Request) error {
+func checkOrigin(r *http.Request) error { return checkOriginOf(r, r.TLS != nil) }
+
+func checkOriginOf(r *http.Request, secure bool) error {
 	for _, site := range r.Header.Values("Sec-Fetch-Site") {
 		if site != "same-origin" && site != "none" {
 			return crossOrigin.errorf("requests from pages of other origins are not allowed (Sec-Fetch-Site is %.64q)", site)
@@ -33,7 +35,7 @@ func checkOrigin(r *http.Request) error {
 	}
 	for _, origin := range r.Header.Values("Origin") {
 		// A plain listener may be behind a proxy that terminates TLS, so it accepts both schemes.
-		same := strings.EqualFold(origin, "https://"+r.Host) || r.TLS == nil && strings.EqualFold(origin, "http://"+r.Host)
+		same := strings.EqualFold(origin, "https://"+r.Host) || !secure && strings.EqualFold(origin, "http://"+r.Host)
 		if !same {
 			return crossOrigin.errorf("requests from pages of other origins are not allowed (Origin is %.255q, but Host is %.255q); %s",
 				origin, r.Host, proxyAdvice)
@@ -49,4 +51,19 @@ func confine(h http.Header) {
 	h.Set("Content-Security-Policy", "sandbox; default-src 'none'; frame-ancestors 'none'")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("X-Content-Type-Options", "nosniff")
+}
+
+// KeepPagesOut gives the handler of another port the same defenses. Behind TLS it accepts any host name,
+// because a browser has then checked the name against the node's certificate.
+func KeepPagesOut(next http.Handler, hosts hostnames.Set, secure bool) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		confine(w.Header())
+		if err := checkHost(hosts, r.Host); err != nil && !secure {
+			http.Error(w, err.Error(), http.StatusMisdirectedRequest)
+		} else if err := checkOriginOf(r, secure); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
 }

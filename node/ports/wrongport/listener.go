@@ -88,11 +88,21 @@ func (c *conn) begin(first []byte) error {
 	c.unread = first[:n]
 	for _, o := range openings {
 		if o.protocol != c.port.serves && o.pattern.Match(first[:min(n, window)]) {
-			c.refuse(o.answer, c.port.signpost.Line(c.port.name, o.protocol))
+			if line, wrong := c.port.direct(o.protocol); wrong {
+				c.refuse(o.answer, line)
+			}
 			break
 		}
 	}
 	return err
+}
+
+// direct returns the line for a client that begins another protocol than the port's, unless it is served.
+func (l *listener) direct(begun Protocol) (line string, wrong bool) {
+	if l.serves == Etcd && begun != Redis {
+		return l.signpost.Line(l.name, Etcd), l.signpost.TLS
+	}
+	return l.signpost.Line(l.name, begun), true
 }
 
 // refuse answers, and waits for the client to close. Closing a socket with unread input resets it, and

@@ -10,6 +10,7 @@ const (
 	GRPC  Protocol = "gRPC"
 	HTTP  Protocol = "HTTP"
 	Redis Protocol = "Redis"
+	Etcd  Protocol = "etcd" // gRPC and HTTP, with etcd's services
 )
 
 // Port is where the clients of a protocol should go.

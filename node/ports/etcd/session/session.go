@@ -7,7 +7,6 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/ringfort/ringfort/internal/mvcc"
-	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/data/namespaces"
 )
 
@@ -15,17 +14,19 @@ import (
 type Session struct {
 	namespaces.Namespace
 	ClusterID, MemberID uint64
+	Guard               Guard
 }
 
-type sessionKey struct{}
+// Key is the key of the *Session in a context.
+type Key struct{}
 
 // With returns a context that carries a session.
 func With(ctx context.Context, s *Session) context.Context {
-	return context.WithValue(ctx, sessionKey{}, s)
+	return context.WithValue(ctx, Key{}, s)
 }
 
 // From returns the session of a call.
-func From(ctx context.Context) *Session { return ctx.Value(sessionKey{}).(*Session) }
+func From(ctx context.Context) *Session { return ctx.Value(Key{}).(*Session) }
 
 // raftTerm never changes. A namespace moves between Raft groups, and clients take a lower term for a stale node.
 const raftTerm = 1
@@ -33,17 +34,6 @@ const raftTerm = 1
 // Header returns the header of a response.
 func (s *Session) Header(revision int64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: s.MemberID, Revision: revision, RaftTerm: raftTerm}
-}
-
-// Authorize checks that the caller has the right access.Read or access.Write on all keys of a span. It is
-// cheap, and follows changes of the permissions, so a stream calls it before each delivery.
-func (s *Session) Authorize(ctx context.Context, right access.Right, span mvcc.Span) error {
-	return nil
-}
-
-// AuthorizeLease checks that the caller has a right on all keys of a lease. It accepts the ID 0.
-func (s *Session) AuthorizeLease(ctx context.Context, right access.Right, id int64) error {
-	return nil
 }
 
 // KeyValue returns a key in the form of etcd's API.
