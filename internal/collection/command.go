@@ -59,6 +59,8 @@ type Command struct {
 	Rules Rules
 	// Patient is not encoded either. It lets a read that holds up no shard walk far before ErrUnindexed.
 	Patient bool
+	// Replaced is not encoded. It is the head that was deleted for a patch with Replace, if any.
+	Replaced *Head
 	// Reserve, if set, is asked for the bytes that a read counts as returned, before the read holds them.
 	// Such a read also fails as soon as its reply is known to exceed the budget. That changes its cost, so
 	// the state machine never sets this (CO1).

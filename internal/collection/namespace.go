@@ -111,6 +111,9 @@ func (r *run) copyIntoNamespace(elements []Element) {
 			mvcc.CopyRecord(&state, namespaceRecords{r, false}, e.Name, e.Value, e.Deleted)
 		}
 	}
+	if r.cmd.Replaced != nil {
+		state.Succeed(r.cmd.Replaced.NamespaceState())
+	}
 	r.head.setState(&state)
 }
 

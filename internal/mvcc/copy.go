@@ -31,20 +31,37 @@ func (s *State) CopyState(original State) {
 	s.Compacted = own.Compacted
 	s.compact(original.Compacted)
 	s.Copied = true
+	s.Succeed(own)
 }
 
-// A namespace gives out less than one revision in revisionMicros, since each takes longer to apply. The
-// minimum covers a clock that is behind.
+// Succeed makes the next raise also pass all revisions of a namespace that this one has replaced.
+func (s *State) Succeed(replaced State) {
+	if replaced.Exists() {
+		s.written = min(s.written, replaced.written+(s.Revision-replaced.Revision)*revisionMicros)
+	}
+}
+
 const (
+	// A namespace gives out less than one revision in revisionMicros, since each takes longer to apply.
 	revisionMicros = 4
-	minimumRaise   = 1 << 20
+	// clockMargin covers a clock that is behind, in µs. If it is further behind, the raise is blindRaise.
+	clockMargin = 60_000_000
+	blindRaise  = 1 << 20
+	// firstMicros precedes the creation of all namespaces. It is the beginning of 2027.
+	firstMicros = 1_798_761_600_000_000
 )
 
 // settle raises the revision above all that a lost history can have reached, and compacts everything
-// before it, so that clients list again (NS4). A fixed amount would repeat revisions when the same backup
-// is restored twice, so the amount follows the time since the last known write.
+// before it, so that clients list again (NS4). A fixed or minimum amount would repeat revisions when the
+// same backup is restored twice, so the amount follows the time since the last known write.
 func (s *store) settle() {
-	s.Revision += max((s.now-s.written)/revisionMicros, minimumRaise)
+	horizon := s.now + clockMargin
+	if horizon < s.written {
+		s.Revision += blindRaise
+	} else {
+		s.Revision += (horizon-s.written)/revisionMicros + 1
+	}
+	s.written = horizon // the next raise must not add the margin again
 	s.compact(s.Revision)
 	s.Copied = false
 }

@@ -22,7 +22,7 @@ type State struct {
 	// Copied is set while the namespace may have lost writes, and has not yet raised its revision (NS4).
 	Copied bool
 
-	written    int64 // the shard time of the last change, in µs
+	written    int64 // the shard time of the last change in µs, or later; see settle
 	imported   int64 // the number of imported events
 	checkpoint checkpoint
 	purge      purgeState
@@ -90,13 +90,15 @@ type Create struct {
 	// ForImport keeps clients out until FinishImport. It also accepts a namespace that was never used,
 	// which keeps its limits unless the request has some.
 	ForImport bool
+	// AfterLoss says that clients may know revisions of a lost namespace with this name (NS4).
+	AfterLoss bool
 }
 
 func (*Create) kind() kind { return kindCreate }
 
 func (r *Create) code(c *codec) {
 	r.Limits.code(c)
-	c.flags(&r.ForImport)
+	c.flags(&r.ForImport, &r.AfterLoss)
 }
 
 // Effect implements Request.
@@ -114,6 +116,10 @@ func (r *Create) run(s *store) (Response, error) {
 	*s.State = NewState()
 	s.Limits = limits
 	s.Importing = r.ForImport
+	if r.AfterLoss {
+		s.Copied = true
+		s.written = firstMicros
+	}
 	return s.status(), nil
 }
 

@@ -45,9 +45,10 @@ func Run(state *State, records Records, r Request, now int64) []byte {
 	}
 	if s.events > 0 && !s.Deleting {
 		s.Revision++
+		s.written += revisionMicros
 	}
 	if *state != before && !s.Copied { // settle needs the time before the loss
-		s.written = now
+		s.written = max(s.written, now)
 	}
 	return encode(&o, o.Size())
 }

@@ -169,6 +169,7 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 	cmd.Rules = collection.Rules(min(d.rules, Rules6))
 	replaces := t.exists && cmd.Replaces()
 	if replaces {
+		cmd.Replaced = t.head
 		t.delete()
 	}
 	switch {

@@ -29,6 +29,10 @@ func (s *Server) checkNamespaces(op *kvv1.Operation) error {
 			if err := s.checkKeyUse(&leaf); err != nil {
 				return err
 			}
+			// A repair may change a locked namespace, and its command must not fail after the vote.
+			if _, is := database.NamespaceOf(leaf.key); is && leaf.command != nil && kvop.SpansSlots(op) {
+				return kverr.New(kverr.Invalid, "a command on an etcd namespace cannot be part of a transaction across slots")
+			}
 		}
 	}
 	return nil

@@ -71,7 +71,7 @@ func (n Namespace) Do(ctx context.Context, r mvcc.Request) (mvcc.Response, error
 		switch {
 		case errors.Is(err, mvcc.ErrUnready):
 			err = n.finish(ctx)
-		case errors.Is(err, mvcc.ErrNoNamespace) && n.name == database.DefaultNamespace:
+		case errors.Is(err, mvcc.ErrNoNamespace) && n.name == database.DefaultNamespace && !n.mayBeLost():
 			if r.Effect() == mvcc.Reads { // a health check must not keep a restore out of a new cluster
 				return mvcc.ReadEmpty(r)
 			}
@@ -116,6 +116,9 @@ func (n Namespace) send(ctx context.Context, r mvcc.Request) (mvcc.Response, err
 			return mvcc.Response{}, err
 		}
 	}
+	if create, is := r.(*mvcc.Create); is && !create.ForImport && n.mayBeLost() {
+		r = &mvcc.Create{Limits: create.Limits, AfterLoss: true}
+	}
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_COLLECTION, Key: n.key, Value: collection.NamespaceCommand(r).Encode()}
 	if r.Effect() == mvcc.Reads {
 		op.Kind = kvv1.OperationKind_OPERATION_KIND_GET
@@ -125,7 +128,7 @@ func (n Namespace) send(ctx context.Context, r mvcc.Request) (mvcc.Response, err
 	}
 	answer := n.client.executor.Do(access.Checked(ctx), []*kvv1.Operation{op}, executor.Mode{Memory: n.Memory})[0]
 	if answer.Error != nil {
-		return mvcc.Response{}, wire.ErrorFromProto(answer.Error)
+		return mvcc.Response{}, n.explain(wire.ErrorFromProto(answer.Error))
 	}
 	res, err := collection.NamespaceResponse(answer.Value)
 	if _, refused := errors.AsType[mvcc.Refusal](err); err != nil && !refused {

@@ -1,0 +1,28 @@
+package namespaces
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
+)
+
+// This file is about namespaces that are lost, or that are being restored.
+
+// mayBeLost reports whether the shard of the namespace has ever been recreated. The default namespace must
+// then not come back by itself: its clients would take it for one whose keys were all deleted, and it would
+// be in the way of a restore.
+func (n Namespace) mayBeLost() bool {
+	slot := shardmap.SlotOf(n.key)
+	return slices.ContainsFunc(n.client.executor.Map().Fences(), func(f shardmap.Fence) bool { return f.Arc.Contains(slot) })
+}
+
+// explain lets clients retry while a restore writes the namespace.
+func (n Namespace) explain(err error) error {
+	if !errors.Is(err, wire.ErrIncompleteCollection) {
+		return err
+	}
+	return kverr.New(kverr.Unavailable, "namespace %s is being restored; if that was interrupted, repeat it or remove the namespace", n.name)
+}
