@@ -179,7 +179,7 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 		e.split, err = g.machine.ApplySplit(batch, l.Index, l.Term, l.Data)
 		return err
 	case state.IsDiscard(l.Data):
-		d, err := g.machine.ApplyDiscard(l.Index, l.Term, l.Data)
+		d, err := g.machine.ApplyDiscard(batch, l.Index, l.Term, l.Data)
 		e.discard = &d
 		return err
 	case state.IsLeaseSwitch(l.Data):

@@ -4,7 +4,8 @@ import "encoding/binary"
 
 // Discard is a log entry of its own that ends a competing history of the shard: the writes that a
 // quorum recovery gives up, or those of a diverged replica. It takes a version above all that the
-// other history can have issued, and changes no key (rule V1, ADR 0022).
+// other history can have issued, and changes no key (rule V1, ADR 0022). It only makes the etcd
+// namespaces raise their revisions.
 type Discard struct {
 	// ShardTime is a time in µs by which the other history had ended.
 	ShardTime uint64
@@ -33,7 +34,7 @@ func decodeDiscard(b []byte) (Discard, error) {
 // ApplyDiscard applies a Discard. Unlike other entries it takes effect in any term, because an old
 // one is harmless, and also in a frozen shard, which the other history may have thawed. A frozen
 // shard writes the new version when it thaws.
-func (m *Machine) ApplyDiscard(index, term uint64, data []byte) (Discard, error) {
+func (m *Machine) ApplyDiscard(b Batch, index, term uint64, data []byte) (Discard, error) {
 	m.marks, m.changes = m.marks[:0], m.changes[:0]
 	if err := m.advance(index, term); err != nil {
 		return Discard{}, err
@@ -48,6 +49,8 @@ func (m *Machine) ApplyDiscard(index, term uint64, data []byte) (Discard, error)
 	lead := p.LastVersion - min(p.LastVersion, p.ShardTime)
 	p.ShardTime = max(p.ShardTime, d.ShardTime)
 	p.LastVersion = p.ShardTime + lead
-	_, err = m.nextVersion()
-	return d, m.fail(err)
+	if _, err := m.nextVersion(); err != nil {
+		return d, m.fail(err)
+	}
+	return d, m.fail(m.noteLostWrites(b))
 }

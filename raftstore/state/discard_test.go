@@ -18,7 +18,7 @@ func TestV1_ADiscardPassesTheVersionsOfTheOtherHistory(t *testing.T) {
 		m.position.ShardTime, m.position.LastVersion = c.shardTime, c.lastVersion
 		for _, now := range c.discards {
 			index, term := m.Applied()
-			if _, err := m.ApplyDiscard(index+1, term, Discard{ShardTime: now}.AppendTo(nil)); err != nil {
+			if _, err := m.ApplyDiscard(newBatch(), index+1, term, Discard{ShardTime: now}.AppendTo(nil)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -33,7 +33,7 @@ func TestAMalformedDiscardIsRefused(t *testing.T) {
 	for _, data := range [][]byte{good[:1], good[:2], append(good, 0), Discard{ShardTime: MaxVersion}.AppendTo(nil)} {
 		m := newMachine(t, testRecord(), defaultLimits)
 		index, term := m.Applied()
-		if _, err := m.ApplyDiscard(index+1, term, data); err == nil {
+		if _, err := m.ApplyDiscard(newBatch(), index+1, term, data); err == nil {
 			t.Errorf("%x was applied", data)
 		}
 	}

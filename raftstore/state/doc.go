@@ -96,7 +96,7 @@
 // # Discarded histories
 //
 // A [Discard] is the entry by which a repair gives up writes that clients may have seen. It raises the
-// shard's version above all of theirs.
+// shard's version above all of theirs, and makes its etcd namespaces raise their revisions (NS4).
 //
 // # Standby clusters
 //

@@ -33,7 +33,7 @@ func (g *Garbage) Op() Op {
 	return Op{Kind: OpReclaim, Key: g.Key, Value: bytes.Clone(g.ID[:]), Deadline: g.Due}
 }
 
-// Garbage returns the markers that the last entry has written, until the next one is applied.
+// Garbage returns the markers that the last entry has written or met, until the next one is applied.
 func (m *Machine) Garbage() []Garbage { return m.garbage }
 
 // MarkerSpan is the markers of one slot from a time on, in the order of their times, [from, to).

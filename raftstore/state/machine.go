@@ -29,6 +29,8 @@ type Machine struct {
 	sealed    bool  // the freeze is written: nothing else is, before the thaw
 	err       error // set once; memory and batch may disagree from then on
 
+	lostWhileFrozen bool // see noteLostWrites
+
 	marks      []VerifyID      // of the last entry applied
 	changes    []Change        // likewise
 	garbage    []Garbage       // likewise

@@ -125,7 +125,7 @@ func (l Lineage) Frozen() bool { return l.Merge.Step == MergeFreeze }
 // the step then. The caller ends its batch after it. r shows the store as it was committed
 // last: when the step is MergeCommit the right shard has to be there, frozen. If it is not, this
 // replica cannot know what the others do, and gets an error.
-func (m *Machine) ApplyMerge(w Writer, r Reader, index, term uint64, data []byte) (done bool, err error) {
+func (m *Machine) ApplyMerge(w Batch, r Reader, index, term uint64, data []byte) (done bool, err error) {
 	m.marks, m.changes = m.marks[:0], m.changes[:0]
 	if err := m.advance(index, term); err != nil {
 		return false, err
@@ -183,7 +183,7 @@ func (m *Machine) fits(s *Merge) bool { return s.Left.MemberEpoch == m.record.Me
 
 // thaw lets the shard go on, and raises its arc epoch, so that a late freeze of the same
 // merge has no effect. What a frozen shard has only in memory is written now.
-func (m *Machine) thaw(w Writer, s *Merge) (done bool, err error) {
+func (m *Machine) thaw(w Batch, s *Merge) (done bool, err error) {
 	if !sameArc(&s.Right, &m.record) || m.lineage.Frozen() && !m.lineage.Merge.Same(s) {
 		return false, nil
 	}
@@ -193,6 +193,11 @@ func (m *Machine) thaw(w Writer, s *Merge) (done bool, err error) {
 	m.value = appendConfiguration(m.value[:0], m.position.ConfigurationIndex, m.position.Configuration)
 	if err := w.Set(ConfigurationKey(m.record.Arc.From), m.value); err != nil {
 		return false, m.fail(err)
+	}
+	if m.lostWhileFrozen {
+		if err := m.noteLostWrites(w); err != nil {
+			return false, m.fail(err)
+		}
 	}
 	return true, m.fail(m.writeRecord(w))
 }

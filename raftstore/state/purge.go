@@ -13,10 +13,15 @@ import (
 // notePurge writes the marker of a collection that has just begun to need a purge under its key.
 func (d *decision) notePurge(t *keyState, head collection.Head) error {
 	marked := t.head != nil && t.head.ID == head.ID && t.head.NeedsPurge()
-	if marked || !head.NeedsPurge() {
-		return nil
+	g := Garbage{Key: t.key, ID: head.ID}
+	switch {
+	case !head.NeedsPurge():
+	case !marked:
+		return d.m.markGarbage(d.b, d.slotOf(t.key), g, nil)
+	case head.Type == collection.Namespace: // its quota cannot wait for the audit that finds the marker after a restart or a move
+		d.m.garbage = append(d.m.garbage, g)
 	}
-	return d.m.markGarbage(d.b, d.slotOf(t.key), Garbage{Key: t.key, ID: head.ID}, nil)
+	return nil
 }
 
 // purge applies an OpReclaim to a collection that is in use.

@@ -124,7 +124,7 @@ func (p *replayer) apply(batch *statedb.Batch, m *state.Machine, l *raft.Log) (e
 			_, err = m.ApplyMerge(batch, data, l.Index, l.Term, l.Data)
 		}
 	case state.IsDiscard(l.Data):
-		_, err = m.ApplyDiscard(l.Index, l.Term, l.Data)
+		_, err = m.ApplyDiscard(batch, l.Index, l.Term, l.Data)
 	case state.IsSiteSwitch(l.Data):
 		_, err = m.ApplySiteSwitch(batch, l.Index, l.Term, l.Data)
 	case state.IsRestoreSwitch(l.Data):
