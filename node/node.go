@@ -181,7 +181,8 @@ type Parts struct {
 	Local    *replicas.Local
 	Replicas *replicas.Service
 	KV       *kvserver.Server
+	Ports    *ports.Ports
 }
 
 // Parts returns the node's components, for tests.
-func (n *Node) Parts() Parts { return Parts{n.maps, n.local, n.replicas, n.kv} }
+func (n *Node) Parts() Parts { return Parts{n.maps, n.local, n.replicas, n.kv, n.ports} }

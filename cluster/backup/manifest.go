@@ -27,6 +27,8 @@ const (
 	Extension = 2
 	// Extension5 is added instead if it has patches that need cluster version 5.
 	Extension5 = 2 * Extension
+	// NamespaceExtension is added instead of any other if it has etcd namespaces.
+	NamespaceExtension = 4 * Extension
 
 	ManifestSuffix   = ".json"
 	BackupTimeLayout = "20060102T150405.000Z"
@@ -73,6 +75,8 @@ type Range struct {
 	Extended bool `json:"extended,omitempty"`
 	// Extended5 says that some of their pages need cluster version 5.
 	Extended5 bool `json:"extended5,omitempty"`
+	// Namespaces says that some are of etcd namespaces.
+	Namespaces bool `json:"namespaces,omitempty"`
 	// LaterPages is the number of records that continue a collection.
 	LaterPages int64 `json:"later_pages,omitempty"`
 	// Largest bounds the sizes in the packs, so that a restore need not read them to check its target.
@@ -178,8 +182,8 @@ func Load(ctx context.Context, from locations.Storage, id string) (*Manifest, er
 	if err := json.Unmarshal(data, m); err != nil {
 		return nil, &locations.DamagedError{Object: name, What: "is not a valid manifest: " + err.Error()}
 	}
-	if m.Format < FlatFormat || m.Format > IndexedFormat+Extension5 {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, IndexedFormat+Extension5)
+	if m.Format < FlatFormat || m.Format > IndexedFormat+NamespaceExtension {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, m.Format, IndexedFormat+NamespaceExtension)
 	}
 	if err := m.Covers(); err != nil {
 		return nil, &locations.DamagedError{Object: name, What: err.Error()}

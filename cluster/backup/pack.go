@@ -66,9 +66,25 @@ func (p *Packer) Add(r *adminv1.CutRecord) (ends bool, err error) {
 		identity = fmt.Appendf(nil, "%s %d %d", identity, p.page, size)
 		p.of.Write(identity)
 	}
+	if r.GetPage() && IsNamespace(r.GetKey()) {
+		if err := p.noteNames(r.GetValue()); err != nil {
+			return false, fmt.Errorf("pack a page of a namespace: %w", err)
+		}
+	}
 	p.Pack.Records++
 	p.Pack.Data += int64(size)
 	return p.raw.Len() >= largestPack*p.size || xxhash.Sum64(identity)%uint64(max(1, p.size/max(1, size))) == 0, nil
+}
+
+// noteNames tells a page of a namespace from an earlier one. A purge moves records to other pages, and does
+// not change the version.
+func (p *Packer) noteNames(encoded []byte) error {
+	page, err := collection.DecodePatch(encoded)
+	for _, e := range page.Elements {
+		p.of.Write(binary.AppendUvarint(nil, uint64(len(e.Name))))
+		p.of.Write(e.Name)
+	}
+	return err
 }
 
 func IsLaterPage(r *adminv1.CutRecord) bool {

@@ -81,6 +81,12 @@ func (m *Manifest) readRecords(ctx context.Context, from locations.Storage, keys
 // keys from before the databases that need another name.
 func Seedable(c *adminv1.CutRecord) bool { return !c.GetPage() && !needsTranslation(c.GetKey()) }
 
+// IsNamespace reports whether a stored key is that of an etcd namespace.
+func IsNamespace(key []byte) bool {
+	db, _ := database.Split(key)
+	return db == database.Namespaces
+}
+
 // StoredKey translates a key that began with the marker of the databases before they existed.
 func StoredKey(key string) string {
 	if !needsTranslation(key) {

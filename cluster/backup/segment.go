@@ -109,8 +109,8 @@ func LoadSegment(ctx context.Context, from locations.Storage, id string) (*Segme
 	if err := json.Unmarshal(data, s); err != nil {
 		return nil, &locations.DamagedError{Object: name, What: "is not a valid change segment: " + err.Error()}
 	}
-	if s.Format < SegmentFormat || s.Format > TxnFormat+FlushExtension {
-		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, TxnFormat+FlushExtension)
+	if s.Format < SegmentFormat || s.Format > TxnFormat+NamespaceExtension {
+		return nil, fmt.Errorf("%s has format %d, but this kvctl supports only formats up to %d: use a newer kvctl", name, s.Format, TxnFormat+NamespaceExtension)
 	}
 	s.ID, s.claimed = id, s.Until
 	return s, nil

@@ -145,6 +145,9 @@ func New(o Options) (p *Ports, err error) {
 // Keyspace returns the gRPC service for scans and watches across all shards.
 func (p *Ports) Keyspace() kvv1.KeyspaceServer { return p.keyspace }
 
+// Namespaces returns the client of the etcd namespaces.
+func (p *Ports) Namespaces() *namespaces.Client { return p.namespaces }
+
 // NamespaceAdmin returns the gRPC service that manages etcd namespaces.
 func (p *Ports) NamespaceAdmin() adminv1.NamespacesServer {
 	return &namespaceadmin.Service{Executor: p.executor, Namespaces: p.namespaces}

@@ -202,6 +202,7 @@ type follower struct {
 	extended  bool // some are to collections or other databases
 	extended5 bool // some need cluster version 5
 	flushes   bool // some are of the kind FLUSH
+	etcd      bool // some are to etcd namespaces
 }
 
 // continueAfter drops the changes in memory, and makes s the predecessor of the next segment.
@@ -215,7 +216,7 @@ func (f *follower) continueAfter(s *backup.Segment) {
 	f.raw.Reset()
 	f.pack, f.largest = backup.Pack{}, backup.Sizes{}
 	f.deadlines, f.txns, f.extended, f.extended5 = false, false, false, false
-	f.flushes = false
+	f.flushes, f.etcd = false, false
 }
 
 // watch writes changes until the watch fails, or until all are written that were acknowledged when stop was closed.
@@ -394,6 +395,7 @@ func (f *follower) take(ctx context.Context, ch client.Changes) error {
 		f.extended = f.extended || c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION || database.Prefixed(c.Key)
 		f.extended5 = f.extended5 || c.Kind == kvv1.ChangeKind_CHANGE_KIND_COLLECTION && collection.RulesOfPatch(c.Value) >= collection.Rules5
 		f.flushes = f.flushes || c.Kind == kvv1.ChangeKind_CHANGE_KIND_FLUSH
+		f.etcd = f.etcd || backup.IsNamespace(c.Key)
 		f.largest.Raise(backup.SizesOf(c.Key, c.Value))
 		f.pack.Data += int64(len(e.Key) + len(e.Value))
 		set.Changes = append(set.Changes, c)
@@ -457,6 +459,8 @@ func (f *follower) write(ctx context.Context) error {
 		s.Format = backup.TxnFormat
 	}
 	switch {
+	case f.etcd:
+		s.Format += backup.NamespaceExtension
 	case f.flushes:
 		s.Format += backup.FlushExtension
 	case f.extended5:

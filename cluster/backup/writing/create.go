@@ -312,7 +312,9 @@ func (c *creation) finish(ctx context.Context, m *backup.Manifest) (err error) {
 	if m.Format, m.ToKey = backup.FlatFormat, c.key.ToKey; c.indexed {
 		m.Format = backup.IndexedFormat
 	}
-	if slices.ContainsFunc(m.Ranges, func(r backup.Range) bool { return r.Extended5 }) {
+	if slices.ContainsFunc(m.Ranges, func(r backup.Range) bool { return r.Namespaces }) {
+		m.Format += backup.NamespaceExtension
+	} else if slices.ContainsFunc(m.Ranges, func(r backup.Range) bool { return r.Extended5 }) {
 		m.Format += backup.Extension5
 	} else if slices.ContainsFunc(m.Ranges, func(r backup.Range) bool { return r.Extended }) {
 		m.Format += backup.Extension

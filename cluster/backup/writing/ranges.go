@@ -221,6 +221,7 @@ func join(shard *adminv1.CutShard, parts []backup.Range) (backup.Range, error) {
 		whole.To, whole.Packs = part.To, append(whole.Packs, part.Packs...)
 		whole.Largest.Raise(part.Largest)
 		whole.EphemeralKeys += part.EphemeralKeys
+		whole.Namespaces = whole.Namespaces || part.Namespaces
 		whole.Extended5 = whole.Extended5 || part.Extended5
 		whole.Extended, whole.LaterPages = whole.Extended || part.Extended, whole.LaterPages+part.LaterPages
 	}

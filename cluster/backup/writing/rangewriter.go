@@ -128,6 +128,7 @@ func (w *rangeWriter) add(ctx context.Context, record *adminv1.CutRecord) (err e
 	w.done.Largest.Raise(backup.SizesOf(record.GetKey(), record.GetValue()))
 	w.done.Extended = w.done.Extended || record.GetPage() || database.Prefixed(record.GetKey())
 	w.done.Extended5 = w.done.Extended5 || record.GetPage() && collection.RulesOfPatch(record.GetValue()) >= collection.Rules5
+	w.done.Namespaces = w.done.Namespaces || backup.IsNamespace(record.GetKey())
 	if backup.IsLaterPage(record) {
 		w.done.LaterPages++
 	}

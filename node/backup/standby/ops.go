@@ -74,6 +74,11 @@ func (s *sender) addPatch(ctx context.Context, key, encoded []byte, expires uint
 	if err != nil {
 		return fmt.Errorf("slot %d: %w", shardmap.SlotOf(key), err)
 	}
+	if patch.Type == collection.Namespace {
+		if err := feature.Namespaces.Require(s.current().Level()); err != nil {
+			return fmt.Errorf("the primary has an etcd namespace: %w", err)
+		}
+	}
 	pages := slices.Collect(patch.Pages())
 	for i, page := range pages {
 		page.Incomplete = patch.Incomplete || i < len(pages)-1

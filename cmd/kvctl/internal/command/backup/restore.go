@@ -41,6 +41,10 @@ written and no key is deleted. If the cluster has any of the selected keys, the 
 the database or with the prefix. A large collection refuses commands until all of its elements are
 written.
 
+--namespace restores one etcd namespace into a live cluster, and --into-namespace gives it another
+name. If that exists, the exit code is 4, unless --overwrite replaces it. After any restore, a
+namespace has a much higher revision and no history, so that its watchers list again.
+
 --if-absent names the first keys that it skips on standard error. --skipped writes all of them to a
 file, with one {"db": …, "key": …, "type": …} line each.
 

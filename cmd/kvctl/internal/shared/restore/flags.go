@@ -24,6 +24,7 @@ type Flags struct {
 	output.Coding
 	prefix, slots, database        string
 	intoPrefix, intoDatabase       string
+	namespace, intoNamespace       string
 	skipped, rate                  string
 	ifAbsent, noAccess, accessOnly bool
 	partialTxns, noSettings        bool
@@ -45,6 +46,10 @@ func (f *Flags) Register(cmd *cobra.Command) {
 	cmdline.RefuseEmpty(flags, "into-prefix", "omit --into-prefix to keep the names")
 	flags.StringVar(&f.intoDatabase, "into-database", "", "write the keys of --prefix or --database to this database `number`")
 	cmdline.RefuseEmpty(flags, "into-database", "omit --into-database to keep the keys in their database")
+	flags.StringVar(&f.namespace, "namespace", "", "restore only the etcd namespace with this `name`, into a live cluster")
+	cmdline.RefuseEmpty(flags, "namespace", "omit --namespace to restore all keys")
+	flags.StringVar(&f.intoNamespace, "into-namespace", "", "restore --namespace under this `name`")
+	cmdline.RefuseEmpty(flags, "into-namespace", "omit --into-namespace to keep the name")
 	flags.StringVar(&f.skipped, "skipped", "", "list the keys that --if-absent skips in this `file`, as NDJSON")
 	cmdline.RefuseEmpty(flags, "skipped", "name a file, or omit --skipped")
 	flags.StringVar(&f.rate, "rate", "", "maximum bytes per second to write, instead of yielding to clients; 0 is unlimited")
@@ -54,7 +59,7 @@ func (f *Flags) Register(cmd *cobra.Command) {
 	flags.StringVar(&f.slots, "slots", "", "restore only the slots `FROM-TO`, both included, into a live cluster")
 	cmdline.RefuseEmpty(flags, "slots", "omit --slots to restore all keys")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "restore only keys that do not exist, into a live cluster")
-	flags.BoolVar(&f.overwrite, "overwrite", false, "let --prefix, --database or --slots replace keys that exist")
+	flags.BoolVar(&f.overwrite, "overwrite", false, "let --prefix, --database, --namespace or --slots replace what exists")
 	flags.BoolVar(&f.accessOnly, "access-only", false, "restore only users, roles, tokens and the access mode, into a live cluster")
 }
 
@@ -85,6 +90,11 @@ func (f Flags) CheckNewCluster() error {
 func (f Flags) Check(cmd *cobra.Command) error {
 	for _, other := range []string{"no-access", "database", "prefix", "slots", "if-absent", "resume-ttls"} {
 		if err := cmdline.Exclusive(cmd, "access-only", other); err != nil {
+			return err
+		}
+	}
+	for _, other := range []string{"access-only", "database", "prefix", "slots", "into-prefix", "into-database", "parts"} {
+		if err := cmdline.Exclusive(cmd, "namespace", other); err != nil {
 			return err
 		}
 	}

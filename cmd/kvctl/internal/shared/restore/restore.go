@@ -31,6 +31,9 @@ type restoreResult struct {
 
 // Run restores what the flags select, and prints the result.
 func Run(ctx context.Context, env *cmdenv.Env, f Flags) error {
+	if f.namespace != "" || f.intoNamespace != "" {
+		return runNamespace(ctx, env, f)
+	}
 	only, err := f.selection()
 	if err != nil {
 		return err
@@ -128,10 +131,13 @@ func restoreLive(ctx context.Context, env *cmdenv.Env, source *Source, only rest
 	if err := source.Verify(ctx, only, false); err != nil {
 		return done, err
 	}
-	if only.Into != nil || !f.ifAbsent && !f.overwrite {
-		if err := checkDestination(ctx, env, only, f.ifAbsent); err != nil {
-			return done, err
-		}
+	if f.namespace != "" {
+		err = checkNamespaceAbsent(ctx, env, f)
+	} else if only.Into != nil || !f.ifAbsent && !f.overwrite {
+		err = checkDestination(ctx, env, only, f.ifAbsent)
+	}
+	if err != nil {
+		return done, err
 	}
 	if err := requireLimits(ctx, env, source, only); err != nil {
 		return done, err
@@ -171,7 +177,7 @@ func writeLive(ctx context.Context, env *cmdenv.Env, source *Source, only restor
 // attempt from those of applications.
 func retryAdvice(source *Source, only restores.Selection, f Flags) string {
 	advice := "retry it with " + source.pinned()
-	if only.Into != nil && source.Past.At.Equal(backup.Latest) {
+	if only.Into != nil && f.namespace == "" && source.Past.At.Equal(backup.Latest) {
 		return advice + " and an empty destination, because the latest time moves on" // BK6
 	}
 	if !f.overwrite && !f.ifAbsent {

@@ -98,7 +98,7 @@ func noteSkipped(out *output.Printer, r *skipRecorder, total int64) {
 	out.Note("%s keys already existed and were not changed", humanize.Comma(total))
 	unnamed, collections := total, false
 	for _, kind := range slices.Sorted(maps.Keys(r.shown)) {
-		collections = collections || kind != "string"
+		collections = collections || kind != "string" && kind != collection.Namespace.String()
 		for _, key := range r.shown[kind] {
 			out.Note("  skipped the %s %s", kind, output.DescribeKey(key))
 			unnamed--
