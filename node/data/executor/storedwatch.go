@@ -14,7 +14,7 @@ func (e *Executor) WatchStored(ctx context.Context, opts ...client.WatchOption) 
 	return e.WatchStoredKeys(ctx, client.All(), opts...)
 }
 
-// WatchStoredKeys is WatchStored for some of the keys.
+// WatchStoredKeys is WatchStored for some of the keys. A watch of one key is cheap, so a node may have many.
 func (e *Executor) WatchStoredKeys(ctx context.Context, keys client.Keys, opts ...client.WatchOption) iter.Seq2[client.Changes, error] {
 	return func(yield func(client.Changes, error) bool) {
 		c, err := e.watches.get(database.With(ctx, database.All))

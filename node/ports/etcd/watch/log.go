@@ -38,7 +38,6 @@ func lost(err error) bool {
 // readPage is linearizable. The page ends inside a revision only if it has nothing else.
 func readPage(life context.Context, n namespaces.Namespace, r *mvcc.Events) (mvcc.Response, error) {
 	n.Serializable = false
-	n.Memory = nil
 	ctx, cancel := context.WithTimeout(life, patience)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
@@ -57,6 +56,9 @@ func readPage(life context.Context, n namespaces.Namespace, r *mvcc.Events) (mvc
 		}
 		if life.Err() != nil {
 			return page, context.Cause(life)
+		}
+		if kverr.KindOf(err) == kverr.Overloaded {
+			return page, err
 		}
 		return page, kverr.New(kverr.Unavailable, "%w: %v", errCutOff, err)
 	}

@@ -95,6 +95,7 @@ func (s *Server) acquire(n namespaces.Namespace) *feed {
 	defer s.mu.Unlock()
 	f := s.feeds[n.Name()]
 	if f == nil || f.life.Err() != nil {
+		n.Memory = nil // it has one page at a time, which belongs to no client
 		f = newFeed(s.life, n)
 		s.feeds[n.Name()] = f
 		s.running.Go(func() { f.follow(s.executor) })

@@ -177,6 +177,7 @@ func (t *stream) sync() (int64, error) {
 
 // revision returns the current revision without a feed, or 0 if the namespace serves no clients.
 func (t *stream) revision() (int64, error) {
+	defer t.namespace.Memory.Release()
 	revision, err := readRevision(t.server.life, t.namespace)
 	if lost(err) {
 		return 0, nil

@@ -170,6 +170,35 @@ func TestEW1_MissedChangesCancelOnlyTheWatchersThatNeedThem(t *testing.T) {
 	})
 }
 
+func TestEW1_AWatcherClosesTheGapBetweenItsReadAndTheFeed(t *testing.T) {
+	inWorld(t, plenty, func(w *world) {
+		w.put("a")
+		w.readTime.Store(int64(time.Second))
+		p := w.open()
+		p.watch(everything(2))
+		synctest.Wait() // it has read the log
+		w.put("b")
+		p.expect("0 at 2: PUT a@2")
+		w.put("c")
+		p.expect("0 at 3: PUT b@3", "0 at 4: PUT c@4")
+	})
+}
+
+func TestAWatcherGetsPreviousValuesThatTheFeedWasNotReading(t *testing.T) {
+	inWorld(t, plenty, func(w *world) {
+		w.put("a")
+		p, other := w.open(), w.open()
+		other.watch(&pb.WatchCreateRequest{})
+		w.readTime.Store(int64(time.Second))
+		w.changeTime.Store(int64(time.Hour))
+		p.watch(&pb.WatchCreateRequest{Key: []byte("a"), PrevKv: true, StartRevision: 2})
+		time.Sleep(time.Second / 2) // it attaches itself during the next read of the feed
+		w.put("a")
+		other.askProgress()
+		p.expect("0 at 2: PUT a@2", "0 at 3: PUT a@3<2")
+	})
+}
+
 func TestEW1_ARevisionOfManyPagesIsOneResponse(t *testing.T) {
 	inWorld(t, plenty, func(w *world) {
 		const keys = 2500 // three steps
@@ -277,6 +306,7 @@ func TestEW6_ASlowClientFallsBehindAloneAndMissesNothing(t *testing.T) {
 		for range writes {
 			w.write(putOf("a", 1<<20))
 			fast.next()
+			synctest.Wait()
 		}
 		if used := w.pool.InUse(); used < queueBytes/2 || used > queueBytes+4<<20 {
 			t.Errorf("%d bytes are charged", used)

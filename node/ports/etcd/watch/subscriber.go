@@ -55,6 +55,7 @@ type subscriber struct {
 func (s *Server) newSubscriber(ctx context.Context, n namespaces.Namespace, r receiver) *subscriber {
 	usage := access.From(ctx).Usage
 	pool := usage.Memory(s.executor.Memory())
+	n.Memory = pool.NewAccount() // for the page that is being read
 	q := &queue{wake: make(chan struct{}, 1), memory: pool.NewAccount()}
 	return &subscriber{
 		server: s, namespace: n, receiver: r, usage: usage, pool: pool, wake: q.wake, sending: pool.NewAccount(),
@@ -244,7 +245,7 @@ func (s *subscriber) replay(ctx context.Context, w *watcher, from, to int64) (ne
 			}
 			return 0, false, kverr.New(kverr.Unavailable, "the watch cannot catch up now: %v", err)
 		}
-		r.From = page.Position
+		r.From, more = page.Position, page.More
 		if r.From.Index > 0 {
 			continue
 		}
@@ -252,7 +253,7 @@ func (s *subscriber) replay(ctx context.Context, w *watcher, from, to int64) (ne
 		if len(events) > 0 {
 			err = s.receiver.deliver(w, events, next-1)
 		}
-		return next, page.More, err
+		return next, more, err
 	}
 }
 
@@ -261,6 +262,7 @@ func (s *subscriber) read(ctx context.Context, r *mvcc.Events) (mvcc.Response, e
 	life, cancel := context.WithCancel(s.feed.life)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
+	defer s.namespace.Memory.Release()
 	page, err := readPage(life, s.namespace, r)
 	if err != nil {
 		return page, err
