@@ -4,11 +4,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringfort/ringfort/client"
-	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/mvcc"
+	"github.com/ringfort/ringfort/node/data/executor"
 )
 
 // This file finds the events that a feed publishes.
@@ -32,7 +31,7 @@ type follower struct {
 
 // follow runs until the feed ends.
 func (f *feed) follow(e Executor) {
-	changes := make(chan client.Changes)
+	changes := make(chan executor.KeyNotice)
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	listening.Go(func() { f.listen(e, changes) })
@@ -46,16 +45,12 @@ func (f *feed) follow(e Executor) {
 	f.wakeAll()
 }
 
-// listen passes on the changes of the key, and reports an interruption as a stall.
-func (f *feed) listen(e Executor, to chan<- client.Changes) {
-	key := client.Key(string(f.namespace.Key()))
+// listen passes on the changes of the key, and starts again after an interruption.
+func (f *feed) listen(e Executor, to chan<- executor.KeyNotice) {
 	for {
-		for changes, err := range e.WatchStoredKeys(f.life, key, collectionclient.WithPatches(), client.WithStalls()) {
-			if err != nil {
-				changes.Kind = client.Stalled
-			}
+		for notice := range e.FollowStored(f.life, f.namespace.Key()) {
 			select {
-			case to <- changes:
+			case to <- notice:
 			case <-f.life.Done():
 				return
 			}
@@ -66,7 +61,7 @@ func (f *feed) listen(e Executor, to chan<- client.Changes) {
 	}
 }
 
-func (f *follower) step(changes <-chan client.Changes) error {
+func (f *follower) step(changes <-chan executor.KeyNotice) error {
 	asked := f.asked
 	if f.at.Revision == 0 { // the first watcher waits for the watch of the key (EW4)
 		asked = nil
@@ -98,23 +93,18 @@ func (f *follower) schedule() {
 	}
 }
 
-func (f *follower) note(c client.Changes) error {
-	if c.Kind != client.ChangeSet {
-		f.notified = c.Kind != client.Stalled
+func (f *follower) note(c executor.KeyNotice) error {
+	if c.Kind != executor.Changed {
+		f.notified = c.Kind == executor.Following
 		f.schedule()
 		_, err := f.catchUp(false)
 		return err
 	}
-	for _, e := range c.Events {
-		change, err := collection.DecodeNamespaceChange(e.Value)
-		if e.Type != client.EventCollection || err != nil {
-			return errReplaced
-		}
-		if err := f.apply(&change); err != nil {
-			return err
-		}
+	change, err := collection.DecodeNamespaceChange(c.Patch)
+	if err != nil { // the key no longer holds a namespace (EW5)
+		return errReplaced
 	}
-	return nil
+	return f.apply(&change)
 }
 
 func (f *follower) apply(c *collection.NamespaceChange) error {

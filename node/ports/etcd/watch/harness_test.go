@@ -18,7 +18,6 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/collection"
@@ -75,20 +74,20 @@ type world struct {
 	namespace namespaces.Namespace
 	pool      *clientmem.Pool
 
-	readTime, changeTime atomic.Int64 // durations
-	reads                atomic.Int64
-	down, denied         atomic.Bool
+	readTime, changeTime  atomic.Int64 // durations
+	reads                 atomic.Int64
+	down, denied, standby atomic.Bool
 
 	mu        sync.Mutex
 	state     mvcc.State
 	records   records
-	listeners map[chan client.Changes]struct{}
+	listeners map[chan executor.KeyNotice]struct{}
 }
 
 // inWorld runs a test in a bubble, and checks that the server lets go of everything.
 func inWorld(t *testing.T, memory int64, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, state: mvcc.NewState(), records: records{values: map[string][]byte{}}, listeners: map[chan client.Changes]struct{}{}}
+		w := &world{t: t, state: mvcc.NewState(), records: records{values: map[string][]byte{}}, listeners: map[chan executor.KeyNotice]struct{}{}}
 		w.pool = clientmem.NewPool(memory, func() error { return kverr.New(kverr.Overloaded, "no memory") })
 		w.server = New(w)
 		w.namespace = namespaces.New(w).Open("n")
@@ -112,6 +111,9 @@ func (w *world) Header(revision int64) *pb.ResponseHeader {
 }
 
 func (w *world) Authorize(context.Context, access.Right, mvcc.Span) error {
+	if w.standby.Load() {
+		return kverr.New(kverr.WrongCluster, "standby")
+	}
 	if w.denied.Load() {
 		return kverr.New(kverr.Denied, "denied")
 	}
@@ -143,12 +145,12 @@ func (w *world) run(r mvcc.Request) []byte {
 func (w *world) notifyLocked(p collection.Patch) {
 	p.Type = collection.Namespace
 	p.Elements = append(p.Elements, collection.Element{Name: []byte{0}, Value: w.state.Encode()})
-	w.sendLocked(client.Event{Type: client.EventCollection, Value: p.Encode()})
+	w.sendLocked(p.Encode())
 }
 
-func (w *world) sendLocked(e client.Event) {
+func (w *world) sendLocked(patch []byte) {
 	for l := range w.listeners {
-		l <- client.Changes{Kind: client.ChangeSet, Events: []client.Event{e}}
+		l <- executor.KeyNotice{Kind: executor.Changed, Patch: patch}
 	}
 }
 
@@ -162,13 +164,13 @@ func (w *world) interrupt() {
 	clear(w.listeners)
 }
 
-func (w *world) WatchStoredKeys(ctx context.Context, _ client.Keys, _ ...client.WatchOption) iter.Seq2[client.Changes, error] {
-	return func(yield func(client.Changes, error) bool) {
+func (w *world) FollowStored(ctx context.Context, _ []byte) iter.Seq[executor.KeyNotice] {
+	return func(yield func(executor.KeyNotice) bool) {
 		if clock.Sleep(ctx, time.Duration(w.changeTime.Load())) != nil {
 			return
 		}
-		l := make(chan client.Changes, 4096)
-		l <- client.Changes{Kind: client.Progress}
+		l := make(chan executor.KeyNotice, 4096)
+		l <- executor.KeyNotice{Kind: executor.Following}
 		w.mu.Lock()
 		w.listeners[l] = struct{}{}
 		w.mu.Unlock()
@@ -181,10 +183,10 @@ func (w *world) WatchStoredKeys(ctx context.Context, _ client.Keys, _ ...client.
 			select {
 			case c, open := <-l:
 				if !open {
-					yield(c, client.ErrUnavailable)
+					yield(executor.KeyNotice{Kind: executor.Interrupted})
 					return
 				}
-				if clock.Sleep(ctx, time.Duration(w.changeTime.Load())) != nil || !yield(c, nil) {
+				if clock.Sleep(ctx, time.Duration(w.changeTime.Load())) != nil || !yield(c) {
 					return
 				}
 			case <-ctx.Done():

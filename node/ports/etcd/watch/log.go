@@ -20,8 +20,8 @@ import (
 
 // This file reads the log of events.
 
-// patience is how long a read may fail before the streams that need it end. It outlasts an election.
-const patience = 10 * time.Second
+// readTimeout is how long a read may fail before the streams that need it end. It outlasts an election.
+const readTimeout = 10 * time.Second
 
 var (
 	errCutOff   = errors.New("this node cannot read the namespace; use another node")
@@ -38,7 +38,7 @@ func lost(err error) bool {
 // readPage is linearizable. The page ends inside a revision only if it has nothing else.
 func readPage(life context.Context, n namespaces.Namespace, r *mvcc.Events) (mvcc.Response, error) {
 	n.Serializable = false
-	ctx, cancel := context.WithTimeout(life, patience)
+	ctx, cancel := context.WithTimeout(life, readTimeout)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
 		page, err := n.Do(ctx, r)

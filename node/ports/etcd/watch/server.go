@@ -8,7 +8,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/mvcc"
@@ -21,7 +20,7 @@ var errStopping = kverr.New(kverr.Unavailable, "this node is stopping; use anoth
 
 // Executor is the part of *executor.Executor that watches need.
 type Executor interface {
-	WatchStoredKeys(context.Context, client.Keys, ...client.WatchOption) iter.Seq2[client.Changes, error]
+	FollowStored(ctx context.Context, key []byte) iter.Seq[executor.KeyNotice]
 	Memory() *clientmem.Pool
 }
 

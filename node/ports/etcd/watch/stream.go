@@ -203,7 +203,9 @@ func (w *watcher) memory() int { return watcherOverhead + 2*(len(w.span.Key)+len
 
 func (t *stream) create(req *pb.WatchCreateRequest) error {
 	w := watcherOf(req)
-	if reason := t.admit(w); reason != nil {
+	if reason := t.admit(w); status.Code(reason) == codes.Unavailable { // another node may serve it
+		return reason
+	} else if reason != nil {
 		return t.refuse(reason)
 	}
 	revision, err := t.add(t.ctx, w)

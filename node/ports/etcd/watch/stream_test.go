@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/mvcc"
@@ -235,7 +234,7 @@ func TestOnlyWatchersThatAskGetFragments(t *testing.T) {
 
 func TestEW5_TheEndOfAHistoryCancelsItsWatchers(t *testing.T) {
 	for name, end := range map[string]func(*world){
-		"removed and created again": func(w *world) { w.sendLocked(client.Event{Type: client.EventDelete}) },
+		"removed and created again": func(w *world) { w.sendLocked(nil) },
 		"replaced":                  func(w *world) { w.notifyLocked(collection.Patch{Replace: true}) },
 		"silently removed":          func(w *world) { w.state = mvcc.State{} },
 		"silently set back":         func(w *world) { w.state = mvcc.NewState() },
@@ -288,10 +287,10 @@ func TestEW5_ANodeThatIsCutOffEndsItsStreams(t *testing.T) {
 		strict.watch(everything(0))
 		w.down.Store(true)
 		w.interrupt()
-		if _, err := p.within(2 * patience); status.Code(err) != codes.Unavailable || errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+		if _, err := p.within(2 * readTimeout); status.Code(err) != codes.Unavailable || errors.Is(err, rpctypes.ErrGRPCNoLeader) {
 			t.Errorf("a stream ends with %v", err)
 		}
-		if _, err := strict.within(patience); !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+		if _, err := strict.within(readTimeout); !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
 			t.Errorf("a stream that requires a leader ends with %v", err)
 		}
 	})
@@ -353,6 +352,17 @@ func TestPermissionsAreCheckedAtCreationAndLater(t *testing.T) {
 		p.expect("0 at 0:" + denied)
 		time.Sleep(ProgressEvery)
 		p.expect("1 at 0:" + denied)
+	})
+}
+
+func TestAStandbySendsTheClientElsewhere(t *testing.T) {
+	inWorld(t, plenty, func(w *world) {
+		w.standby.Store(true)
+		p := w.open()
+		p.create(everything(0))
+		if res, err := p.within(time.Second); status.Code(err) != codes.Unavailable {
+			t.Errorf("the stream goes on with %v, %v", res, err)
+		}
 	})
 }
 
