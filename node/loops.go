@@ -50,6 +50,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		s.deleter.Run,
 		s.standby.Run,
 		n.ports.RunSentinel,
+		n.ports.LeaseTimers().Run,
 		n.ports.DropSubscribers,
 		n.guard.Users().Run,
 		n.agent.ResumeFormation,

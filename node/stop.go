@@ -45,6 +45,7 @@ func (n *Node) stop(crash bool) error {
 func (n *Node) stopClients(grace context.Context) {
 	n.health.Shutdown()
 	n.Store().Ephemeral().Suspend()
+	n.ports.LeaseTimers().Suspend()
 	readersDone := make(chan struct{})
 	go func() {
 		defer close(readersDone)

@@ -27,6 +27,14 @@ func (g *Guard) AuthorizeNamespaceKeys(ctx context.Context, right access.Right, 
 	return nil
 }
 
+// AuthorizeAnyNamespaceKey refuses a caller without any permission in its namespace, and audits that.
+func (g *Guard) AuthorizeAnyNamespaceKey(ctx context.Context) error {
+	if g.o.Gate.GrantsAnyNamespaceKey(access.From(ctx)) {
+		return nil
+	}
+	return g.AuthorizeNamespaceKeys(ctx, access.Write, nil, []byte{0})
+}
+
 // GrantsNamespace is access.Gate.GrantsNamespace.
 func (g *Guard) GrantsNamespace(ctx context.Context, right access.Right) bool {
 	return g.o.Gate.GrantsNamespace(access.From(ctx), right)

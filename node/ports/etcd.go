@@ -5,6 +5,9 @@ import (
 	"net"
 	"slices"
 
+	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
+	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/node/data/namespaces/leasetimers"
 	"github.com/ringfort/ringfort/node/ports/etcd"
 	"github.com/ringfort/ringfort/node/ports/etcd/members"
 	"github.com/ringfort/ringfort/shardmap"
@@ -21,6 +24,7 @@ func (p *Ports) etcdOptions(l net.Listener) etcd.Options {
 		Listener: l, TLS: p.o.Security.AdminTLS(), Hosts: hosts, Signpost: p.o.Listeners.signpost, Charging: p.o.KV.ClientCredentials,
 		Executor: p.executor, Namespaces: p.namespaces, Gate: p.o.Gate, Guard: p.o.Guard, Identifies: p.o.Config.Identifies(),
 		Self: p.o.Self.ID, ClusterID: p.o.Dir.ClusterID, Verdict: p.o.Verdict, Logger: p.o.Logger,
+		Leases:  &leasetimers.Client{Self: p.o.Self.ID, Local: p.leases, Leaders: p.o.KV.Leaders(), Peer: p.leasesOf},
 		Cluster: members.Cluster{Addresses: p.etcdAddresses, Led: p.o.Led, Leader: p.o.KV.Leader, DiskFull: p.o.DiskFull},
 	}
 }
@@ -31,4 +35,11 @@ func (p *Ports) etcdAddresses(ctx context.Context) map[shardmap.NodeID]string {
 		addresses[node] = report.GetEtcdAddress()
 	}
 	return addresses
+}
+
+// LeaseTimers returns the timers of the etcd leases in the shards that this node leads.
+func (p *Ports) LeaseTimers() *leasetimers.Timers { return p.leases }
+
+func (p *Ports) leasesOf(node shardmap.NodeID) peerv1.EtcdLeasesClient {
+	return peerv1.NewEtcdLeasesClient(p.o.Pool.To(node, leasetimers.AttemptTimeout, wire.Unsent))
 }

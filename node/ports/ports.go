@@ -30,6 +30,7 @@ import (
 	"github.com/ringfort/ringfort/node/data/keepalive"
 	"github.com/ringfort/ringfort/node/data/kvserver"
 	"github.com/ringfort/ringfort/node/data/namespaces"
+	"github.com/ringfort/ringfort/node/data/namespaces/leasetimers"
 	"github.com/ringfort/ringfort/node/limits/userlimit"
 	"github.com/ringfort/ringfort/node/membership/identity"
 	"github.com/ringfort/ringfort/node/membership/maps"
@@ -102,6 +103,7 @@ type Ports struct {
 	locks    *advisorylock.Locks // a node without ports hosts them too
 
 	namespaces *namespaces.Client
+	leases     *leasetimers.Timers // a node without the port has them too
 	etcd       *etcd.Server
 
 	shardClock *shardclock.Clock
@@ -133,6 +135,9 @@ func New(o Options) (p *Ports, err error) {
 		return nil, err
 	}
 	p.namespaces = namespaces.New(p.executor)
+	p.leases = leasetimers.New(leasetimers.Options{
+		Map: o.Maps.Map, Groups: o.Groups, ForSlot: o.Replicas.ForSlot, NotPrimary: o.Guard.NotPrimary, Clock: o.Clock.Boot, Logger: o.Logger,
+	})
 	p.shardClock = shardclock.New(o.Clock, p.ShardTime)
 	p.keyspace = keyspaceapi.New(p.executor, o.KV, p.shardClock.Now)
 	if cmp.Or(o.Config.RedisListen, o.Config.RedisClusterListen, o.Config.RedisSentinelListen) != "" {
@@ -262,6 +267,7 @@ func (p *Ports) Resign(ctx context.Context) { p.sentinel.Resign(ctx) }
 // RegisterPeerServices registers what the ports of other nodes call.
 func (p *Ports) RegisterPeerServices(server grpc.ServiceRegistrar) {
 	peerv1.RegisterBlockingServer(server, p.queues)
+	peerv1.RegisterEtcdLeasesServer(server, leasetimers.Service{Timers: p.leases})
 	peerv1.RegisterRemovalsServer(server, p.removals)
 	peerv1.RegisterAdvisoryLocksServer(server, p.locks)
 	if p.broker != nil {

@@ -240,6 +240,7 @@ func ApplyConfiguration(m *state.Machine, w state.Writer, l *raft.Log) error {
 
 // tell shows a committed batch's effects to all who wait for them.
 func (g *Group) tell(e *batchEffects) {
+	g.tellObserver(e)
 	g.cleanup.Applied(e.changed, e.garbage)
 	// Before anybody can know that it is applied: a watch that begins after what is
 	// applied begins after what it has.

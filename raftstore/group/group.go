@@ -51,6 +51,7 @@ type Group struct {
 	applying    atomic.Bool
 	applyTime   atomic.Int64 // in ns, since the replica started
 	changes     atomic.Pointer[changes.Buffer]
+	observer    atomic.Pointer[Observer]
 	discarded   atomic.Uint64 // the time of the last state.Discard that this process has applied
 	discardTerm atomic.Uint64 // the term of that entry
 	lastFault   atomic.Int64  // see reportFaults; in ns since 1970

@@ -90,6 +90,13 @@ func (g *Gate) GrantsNamespace(c *Caller, right Right) bool {
 	return granted.cover(nil, nil)
 }
 
+// GrantsAnyNamespaceKey reports whether a caller may read or write some key of its namespace.
+func (g *Gate) GrantsAnyNamespaceKey(c *Caller) bool {
+	_, readable := g.namespacePrefixes(c, Read)
+	_, writable := g.namespacePrefixes(c, Write)
+	return len(readable)+len(writable) > 0
+}
+
 func (g *Gate) namespacePrefixes(c *Caller, right Right) (*table, prefixes) {
 	t, free := g.free(c)
 	switch {

@@ -105,6 +105,7 @@ var ofService = map[string]Right{
 	adminv1.Quotas_ServiceDesc.ServiceName:     Grant,
 	adminv1.Namespaces_ServiceDesc.ServiceName: Grant,
 	peerv1.QuotaUsage_ServiceDesc.ServiceName:  Nodes,
+	peerv1.EtcdLeases_ServiceDesc.ServiceName:  Nodes,
 	peerv1.Removals_ServiceDesc.ServiceName:    Nodes,
 
 	adminv1.DeleteJobs_ServiceDesc.ServiceName: Keys,

@@ -21,8 +21,10 @@ import (
 	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/data/namespaces"
+	"github.com/ringfort/ringfort/node/data/namespaces/leasetimers"
 	"github.com/ringfort/ringfort/node/ports/etcd/gateway"
 	"github.com/ringfort/ringfort/node/ports/etcd/kv"
+	"github.com/ringfort/ringfort/node/ports/etcd/lease"
 	"github.com/ringfort/ringfort/node/ports/etcd/members"
 	"github.com/ringfort/ringfort/node/ports/etcd/session"
 	"github.com/ringfort/ringfort/node/ports/etcd/watch"
@@ -54,6 +56,7 @@ type Options struct {
 	Signpost   wrongport.Signpost
 	Executor   *executor.Executor
 	Namespaces *namespaces.Client
+	Leases     *leasetimers.Client
 	Gate       *access.Gate
 	Guard      session.Guard
 	Identifies bool // all clients must have a certificate or a token
@@ -112,6 +115,7 @@ func (s *Server) registerServices() {
 	pb.RegisterClusterServer(s, s.members)
 	pb.RegisterMaintenanceServer(s, s.members)
 	pb.RegisterKVServer(s, kv.Server{})
+	pb.RegisterLeaseServer(s, lease.Server{Timers: s.o.Leases})
 	s.watches = watch.New(s.o.Executor)
 	pb.RegisterWatchServer(s, s.watches)
 }

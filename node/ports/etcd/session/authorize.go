@@ -12,6 +12,7 @@ type Guard interface {
 	AuthorizeNamespace(ctx context.Context, namespace string) error
 	AuthorizeNamespaceKeys(ctx context.Context, right access.Right, key, end []byte) error
 	GrantsNamespace(ctx context.Context, right access.Right) bool
+	AuthorizeAnyNamespaceKey(ctx context.Context) error
 	NotPrimary() error
 }
 
@@ -27,6 +28,17 @@ func (s *Session) Authorize(ctx context.Context, right access.Right, span mvcc.S
 		return err
 	}
 	return s.Guard.AuthorizeNamespaceKeys(ctx, right, span.Key, span.End)
+}
+
+// AuthorizeAnyKey refuses a caller who may neither read nor write any key of the namespace.
+func (s *Session) AuthorizeAnyKey(ctx context.Context) error {
+	if err := s.CheckUser(ctx); err != nil {
+		return err
+	}
+	if err := s.Guard.AuthorizeAnyNamespaceKey(ctx); err != nil {
+		return err
+	}
+	return s.Guard.NotPrimary()
 }
 
 // AuthorizeLease checks that the caller has a right on all keys of a lease. It accepts the ID 0.
