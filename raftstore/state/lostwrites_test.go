@@ -84,3 +84,11 @@ func TestNS4_AFrozenShardMarksItsNamespacesWhenItThaws(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplayCannotFlushNamespaces(t *testing.T) {
+	m, s := newStandby(t)
+	r := Replay{Round: Round{Number: 1}, To: ReplayPoint{Slot: shardmap.Slots}, Ops: []Op{{Kind: OpFlush, Key: FlushKey(database.Namespaces, 0)}}}
+	if got := applyEncodedReplay(t, m, s, r.Encode()).Verdict; got != Faulted {
+		t.Errorf("the verdict is %v", got)
+	}
+}

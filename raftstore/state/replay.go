@@ -94,7 +94,7 @@ func (o *Op) decodeReplayed(c *cursor) bool {
 	}
 	c.byte()
 	*o = Op{Kind: OpFlush, Key: c.bytes(c.limited(MaxStoredKeyBytes))}
-	return checkKey(o.Key) == nil
+	return checkKey(o.Key) == nil && FlushOf(o.Key).valid() // namespaces are never flushed
 }
 
 func (o *Op) replayable() bool {

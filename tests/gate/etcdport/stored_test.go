@@ -91,6 +91,46 @@ func TestOtherPortsNeitherCountNorFlushANamespace(t *testing.T) {
 	})
 }
 
+func TestTheQuotaOfADatabaseLeavesANamespaceAlone(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		kv, n := storedKeysClient(t, c), c.Servers[0].Namespace(t, "default")
+		n.Put("k", strings.Repeat("v", 1<<20))
+		if err := c.SetQuota(t.Context(), 0, "", 512<<10); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		must(kv.Put(t.Context(), "fits", make([]byte, 1<<20)))
+		nodetest.Await(t, "the quota", func() bool {
+			_, err := kv.Put(t.Context(), "more", []byte("v"))
+			return errors.Is(err, client.ErrNoSpace)
+		})
+		n.Put("more", "v")
+	})
+}
+
+func TestNS4_ARestoreCancelsTheWatchersOfANamespace(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		user, kv := newCaller(t, c, 0), storedKeysClient(t, c)
+		user.put(t, "k", "kept")
+		reply, _, err := collectionclient.Read(t.Context(), kv, storedDefault, collection.PageCommand(nil))
+		saved, _, malformed := collection.PageOf(reply)
+		if err != nil || malformed != nil {
+			t.Fatal(err, malformed)
+		}
+		s := user.openWatchStream(t)
+		s.watchAll(0)
+		seen := user.put(t, "k", "lost")
+		s.expect("k=lost@3")
+		saved.Incomplete = true
+		must(collectionclient.Run(t.Context(), kv, storedDefault, saved.Command()))
+		time.Sleep(2 * time.Second)
+		must(collectionclient.Run(t.Context(), kv, storedDefault, (&collection.Patch{Type: collection.Namespace}).Command()))
+		if res := must(s.Recv()); !res.Canceled || res.CompactRevision <= seen {
+			t.Errorf("the watcher gets %v", res)
+		}
+	})
+}
+
 func TestNS4_AQuorumRecoveryRaisesTheRevision(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		n, survivor := c.Servers[0].Namespace(t, "default"), c.Servers[2]
