@@ -77,8 +77,8 @@ var settings = []setting{
 			"proxy or a port mapping lies between the clients and the node.",
 		set: text(func(c *Config) *string { return &c.AdvertiseHTTP })},
 	{name: "http-allowed-hosts", value: "HOST,…", absent: "not set: none",
-		help: "Comma-separated host names, without ports, under which clients reach the HTTP API or the admin listener. IP addresses, localhost and the " +
-			"hosts of --advertise and --advertise-http are always accepted. Requests for other names are rejected, which prevents DNS rebinding.",
+		help: "Comma-separated host names, without ports, under which clients reach the HTTP API, etcd's JSON gateway or the admin listener. IP addresses, localhost and the " +
+			"hosts of --advertise and of the port's advertised address are always accepted. Requests for other names are rejected, which prevents DNS rebinding.",
 		set: list(func(c *Config) *[]string { return &c.HTTPAllowedHosts })},
 	{name: "http-allowed-origins", value: "ORIGIN,…", absent: "not set: none",
 		help: "Comma-separated origins, such as https://app.example.com, whose web pages may use the HTTP API (CORS). On a cluster " +

@@ -73,6 +73,16 @@ func (f *roleFlags) role(name string) (*adminv1.AccessRole, error) {
 	return role, f.placeRules(role)
 }
 
+// etcdKeys is the word of --databases for the keys in a user's etcd namespace.
+const etcdKeys = "etcd"
+
+func databaseName(rules *adminv1.DatabaseRules) string {
+	if rules.GetDatabase() == uint32(database.Namespaces) {
+		return etcdKeys
+	}
+	return fmt.Sprint(rules.GetDatabase())
+}
+
 // placeRules moves the rules of a role from database 0 to those of --databases.
 func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
 	if len(f.databases) == 0 { // a variable that is not set
@@ -80,7 +90,10 @@ func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
 	}
 	named := make(map[database.Number]bool)
 	for _, text := range f.databases {
-		db, err := database.Parse(text)
+		db, err := database.Namespaces, error(nil)
+		if text != etcdKeys {
+			db, err = database.Parse(text)
+		}
 		if err != nil {
 			return exit.Usagef("", "--databases: %v", err)
 		}
@@ -88,9 +101,9 @@ func (f *roleFlags) placeRules(role *adminv1.AccessRole) error {
 	}
 	rules := role.Rules
 	role.Rules = nil
-	for db := range database.Count {
+	for db := range database.Namespaces + 1 {
 		switch {
-		case len(rules) == 0 || !named[db] && !named[database.All]:
+		case len(rules) == 0 || !named[db] && (!named[database.All] || db == database.Namespaces):
 		case db == 0:
 			role.Rules = rules
 		default:
@@ -111,6 +124,7 @@ the change applies to every user who has the role.
                    the whole range of a scan
   --write PREFIX   put and del; conditions, --prev, add and expire also require --read
   --databases N,…  the databases in which the role may read and write, or all; the default is 0
+  --databases etcd the keys in each user's own etcd namespace, which all does not include
   --may view       view the state of the cluster
   --may operate    view, and also transfer leadership, move replicas, upgrade and so on
   --may backup     read all data for a backup
@@ -122,6 +136,7 @@ confirmed it; see kvctl user disable --help.`,
 		Example: `  kvctl role set invoices --read invoices/ --write invoices/ --read customers/
   kvctl role set frontends --read config/ --may lease
   kvctl role set cache --databases 1 --read-all --write-all
+  kvctl role set tenant --databases etcd --read-all --write-all
   kvctl role set admins --may operate`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,7 +164,7 @@ confirmed it; see kvctl user disable --help.`,
 	cmd.Flags().StringArrayVar(&f.write, "write", nil, "allow writing keys with this prefix; may be repeated")
 	cmd.Flags().BoolVar(&f.readAll, "read-all", false, "allow reading all keys")
 	cmd.Flags().BoolVar(&f.writeAll, "write-all", false, "allow writing all keys")
-	cmd.Flags().StringSliceVar(&f.databases, "databases", []string{"0"}, "databases to which the permissions on keys apply: numbers from 0 to 15, or all")
+	cmd.Flags().StringSliceVar(&f.databases, "databases", []string{"0"}, "databases to which the permissions on keys apply: numbers from 0 to 15, all, or etcd")
 	cmd.Flags().StringSliceVar(&f.may, "may", nil, "cluster permissions: any of view, operate, backup, grant and lease")
 	cmdline.Complete(cmd, "may", []string{"view", "operate", "backup", "grant", "lease"})
 	return cmd
@@ -165,7 +180,7 @@ func allowed(role *adminv1.AccessRole) string {
 			if databases[part] == nil {
 				others = append(others, part)
 			}
-			databases[part] = append(databases[part], fmt.Sprint(d.GetDatabase()))
+			databases[part] = append(databases[part], databaseName(d))
 		}
 	}
 	for _, part := range others {
@@ -229,7 +244,8 @@ func roleListCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `List roles and their permissions.
 
 -o json prints a list with name, rules (prefix, read, write) and may. These rules are for
-database 0. A role with rules for others also has databases, a list with database and rules.`,
+database 0. A role with rules for others also has databases, a list with database and rules.
+The database 16 stands for etcd.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := accesstable.Get(cmd.Context(), env)
 			if err != nil {

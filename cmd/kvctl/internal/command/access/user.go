@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/text/usertoken"
 )
 
@@ -46,7 +47,7 @@ func userListCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `List users and their roles. The user root is not listed: its certificate grants all permissions.
 
 -o json prints a list with name, roles, disabled, tokens and limits, as kvctl user show does. The
-table has a column for limits if any user has them.`,
+table has columns for limits and etcd namespaces if any user has them.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			held, err := accesstable.Get(cmd.Context(), env)
 			if err != nil {
@@ -57,11 +58,18 @@ table has a column for limits if any user has them.`,
 			if limited {
 				header += "\tLIMITS"
 			}
+			namespaced := slices.ContainsFunc(held.GetTable().GetUsers(), func(u *adminv1.AccessUser) bool { return u.GetNamespace() != "" })
+			if namespaced {
+				header += "\tNAMESPACE"
+			}
 			var rows []string
 			for _, u := range held.GetTable().GetUsers() {
 				row := output.Fields(u.GetName(), strings.Join(u.GetRoles(), ","), len(u.GetTokens()), userState(u))
 				if limited {
 					row += "\t" + accesstable.LimitsText(u.GetLimits())
+				}
+				if namespaced {
+					row += "\t" + namespaceOf(u)
 				}
 				users, rows = append(users, userJSON(u)), append(rows, row)
 			}
@@ -80,6 +88,10 @@ func userState(u *adminv1.AccessUser) string {
 	return "enabled"
 }
 
+func namespaceOf(u *adminv1.AccessUser) string {
+	return cmp.Or(u.GetNamespace(), database.DefaultNamespace)
+}
+
 func userJSON(u *adminv1.AccessUser) output.Object {
 	tokens := []output.Object{}
 	for _, t := range u.GetTokens() {
@@ -88,6 +100,9 @@ func userJSON(u *adminv1.AccessUser) output.Object {
 	user := output.Object{{"name", u.GetName()}, {"roles", append([]string{}, u.GetRoles()...)}, {"disabled", u.GetDisabled()}, {"tokens", tokens}}
 	if accesstable.HasLimits(u) {
 		user = append(user, output.Member{"limits", accesstable.LimitsJSON(u.GetLimits())})
+	}
+	if u.GetNamespace() != "" {
+		user = append(user, output.Member{"namespace", u.GetNamespace()})
 	}
 	return user
 }
@@ -99,7 +114,8 @@ func userShowCommand(env *cmdenv.Env) *cobra.Command {
 
 -o json prints name, roles, disabled, tokens and limits. Each token has only its creation time. The
 limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory, with 0 for none.
-The field is omitted for a user without any limit.`,
+The field is omitted for a user without any limit. A user with its own etcd namespace also has
+the field namespace.`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			held, err := accesstable.Get(cmd.Context(), env)
@@ -110,29 +126,38 @@ The field is omitted for a user without any limit.`,
 			if err != nil {
 				return err
 			}
-			return env.Out.Result(userJSON(u), fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
-				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), accesstable.LimitsText(u.GetLimits())))
+			text := fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
+				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), accesstable.LimitsText(u.GetLimits()))
+			if u.GetNamespace() != "" {
+				text += "\netcd    namespace " + u.GetNamespace()
+			}
+			return env.Out.Result(userJSON(u), text)
 		},
 	}
 }
 
 func userSetCommand(env *cmdenv.Env) *cobra.Command {
 	var roles []string
+	var namespace string
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Create a user, or change its roles or limits",
-		Long: `Create a user, or change its roles or limits. What you do not name stays as it is.
+		Use: "set NAME", Short: "Create a user, or change its roles, limits or etcd namespace",
+		Long: `Create a user, or change its roles, limits or etcd namespace. What you do not name stays as it is.
 
 --roles is required for a new user. The user has the combined permissions of these roles, and
 loses any role that is not listed.
+
+--namespace selects the namespace that the user reaches on the etcd port. It requires cluster
+version 9. A change ends the user's open etcd streams.
 
 The --max flags limit what the user takes of each node, on all ports together. They apply at once,
 and a lower --max-connections closes the user's newest connections.
 docs/operate/access.md explains what is counted, and kvctl clients shows the current usage.
 
-If roles were revoked, exit code 5 means that the change is saved but some nodes have not
-confirmed it; see kvctl user disable --help.`,
+If roles were revoked or the namespace has changed, exit code 5 means that the change is saved but
+some nodes have not confirmed it; see kvctl user disable --help.`,
 		Example: `  kvctl user set billing --roles invoices,reports
-  kvctl user set billing --max-connections 50 --max-rate 1000`,
+  kvctl user set billing --max-connections 50 --max-rate 1000
+  kvctl user set patroni --roles tenant --namespace postgres`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limits, err := accesstable.ParseLimitFlags(cmd)
@@ -140,23 +165,31 @@ confirmed it; see kvctl user disable --help.`,
 				return err
 			}
 			change := userChange{name: args[0], setRoles: cmd.Flags().Changed("roles"), roles: roles, limits: limits}
-			if !change.setRoles && len(limits) == 0 {
-				return exit.Usagef("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required unless you change a limit")
+			if cmd.Flags().Changed("namespace") {
+				if err := database.CheckNamespace(namespace); err != nil {
+					return exit.Usagef("kvctl namespace list shows the namespaces", "--namespace: %v", err)
+				}
+				change.namespace = namespace
+			}
+			if !change.setRoles && len(limits) == 0 && namespace == "" {
+				return exit.Usagef("kvctl role list shows the roles; use --roles '' for a user without roles", "--roles is required unless you change a limit or the namespace")
 			}
 			return setUser(cmd.Context(), env, change)
 		},
 	}
 	cmd.Flags().StringSliceVar(&roles, "roles", nil, "complete list of the user's roles")
+	cmd.Flags().StringVar(&namespace, "namespace", "", "etcd namespace of the user; a new user has default")
 	accesstable.AddLimitFlags(cmd)
 	return cmd
 }
 
 // userChange is what kvctl user set was asked to do.
 type userChange struct {
-	name     string
-	setRoles bool
-	roles    []string
-	limits   accesstable.LimitChanges
+	name      string
+	setRoles  bool
+	roles     []string
+	limits    accesstable.LimitChanges
+	namespace string // empty keeps it
 }
 
 func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
@@ -174,12 +207,22 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 			fewer = slices.ContainsFunc(user.GetRoles(), func(role string) bool { return !slices.Contains(c.roles, role) })
 			user.Roles = c.roles
 		}
+		if c.namespace != "" && c.namespace != namespaceOf(user) {
+			fewer = true // a node that is behind still lets the user into the old one
+			user.Namespace = c.namespace
+			if c.namespace == database.DefaultNamespace {
+				user.Namespace = ""
+			}
+		}
 		c.limits.Apply(user)
 		return nil
 	})
 	var has []string
 	if c.setRoles {
 		has = append(has, "the roles "+strings.Join(c.roles, ", "))
+	}
+	if c.namespace != "" {
+		has = append(has, "the etcd namespace "+c.namespace)
 	}
 	if len(c.limits) > 0 {
 		has = append(has, "these limits on each node: "+accesstable.LimitsText(user.GetLimits()))
@@ -246,7 +289,7 @@ func userTokenCommand(env *cmdenv.Env) *cobra.Command {
 once and cannot be shown again. Protect it like a password: anyone who has it can act as the user.
 
 Pass the token to kvctl with --token-file, or to the Go client with WithAccessToken. Other gRPC
-clients send "authorization: Bearer TOKEN" with each call.
+clients send "authorization: Bearer TOKEN" with each call. etcd clients pass it as the user's password.
 
 A user can have two tokens, so that you can rotate them without downtime: create a new token,
 deploy it to your applications, then revoke the old one with --drop-older.
