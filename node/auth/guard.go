@@ -98,6 +98,9 @@ func (g *Guard) AuthorizeRange(ctx context.Context, verb kvserver.Verb, from, to
 		}
 	}
 	err := g.o.Gate.Range(access.From(ctx), rightOf[verb], database.From(ctx), from, to)
+	if err == nil && verb == kvserver.VerbLease && database.From(ctx) == database.All { // it cannot leave out the namespaces
+		err = g.o.Gate.Range(access.From(ctx), access.Read, database.Namespaces, nil, nil)
+	}
 	if err == nil {
 		return g.checkSite(ctx, verb)
 	}

@@ -42,12 +42,13 @@ func (b *byDatabase) compile(rights rightSet) {
 	}
 }
 
-// uncovered returns a database in which the prefixes do not cover [from, to) of db, if there is one.
+// uncovered returns a database in which the prefixes do not cover [from, to) of db, if there is one. All
+// needs only the numbered ones, because scans and watches leave out the namespaces for those who lack them.
 func (b *byDatabase) uncovered(db database.Number, from, to []byte) (database.Number, bool) {
 	if db != database.All {
 		return db, !b[db].cover(from, to) && !b[db].coverQueueRange(from, to)
 	}
-	i := slices.IndexFunc(b[:insideNamespace], func(ps prefixes) bool { return !ps.cover(nil, nil) })
+	i := slices.IndexFunc(b[:database.Count], func(ps prefixes) bool { return !ps.cover(nil, nil) })
 	return database.Number(i), i >= 0
 }
 

@@ -15,7 +15,7 @@ import (
 
 type checkedKey struct{}
 
-// Checked returns a context whose requests to namespaces have been authorized. It stays on this node.
+// Checked returns a context whose requests to namespaces have been authorized.
 func Checked(ctx context.Context) context.Context { return context.WithValue(ctx, checkedKey{}, true) }
 
 // IsChecked reports whether Checked covers a stored key.

@@ -88,11 +88,32 @@ func onlyReadsOrDeletes(op *kvv1.Operation, key []byte) bool {
 }
 
 // confineScan limits a scan to the database of its call, and returns a range that contains its stored keys.
-func confineScan(ctx context.Context, spec *scan.Spec) *replica.KeyRange {
+func (s *Server) confineScan(ctx context.Context, spec *scan.Spec) *replica.KeyRange {
 	db := database.From(ctx)
 	spec.Database = &db
+	spec.WithoutNamespaces = s.hidesNamespaces(ctx, db)
 	parts := db.StoreRange(database.Range{From: string(spec.From), To: string(spec.To)})
 	return &replica.KeyRange{From: []byte(parts[0].From), To: []byte(parts[len(parts)-1].To)}
+}
+
+// hidesNamespaces reports whether a scan or a watch must leave out the etcd namespaces, which the permissions
+// for all numbered databases do not cover.
+func (s *Server) hidesNamespaces(ctx context.Context, db database.Number) bool {
+	return db == database.All && s.opts.MayRead != nil && !s.opts.MayRead(ctx, database.Namespaces.Bound(nil))
+}
+
+// showSet returns a set as the caller of a watch may see it.
+func (s *Server) showSet(ctx context.Context, db database.Number, set *kvv1.ChangeSet) *kvv1.ChangeSet {
+	set = s.hideRenameSources(ctx, set)
+	ofNamespace := func(c *kvv1.Change) bool {
+		of, _ := database.Split(c.Key)
+		return of == database.Namespaces
+	}
+	if s.hidesNamespaces(ctx, db) && slices.ContainsFunc(set.GetChanges(), ofNamespace) {
+		set = proto.CloneOf(set) // streams share their sets
+		set.Changes = slices.DeleteFunc(set.Changes, ofNamespace)
+	}
+	return loadSet(db, set)
 }
 
 // loadSet returns a set with the keys of a database. Streams share their sets, so it changes a copy.

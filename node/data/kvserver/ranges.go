@@ -144,7 +144,7 @@ func (n *nodeScan) admit(r *kvv1.NodeScanRequest) (err error) {
 		return err
 	}
 	n.read.DuringRestore = isRestore(n.call.ctx)
-	n.read.Range = confineScan(n.call.ctx, &n.spec)
+	n.read.Range = n.call.server.confineScan(n.call.ctx, &n.spec)
 	if r.ForCheck && n.read.Level == replica.Linearizable {
 		n.read.Moment = n.read.Range
 		if r.Keep == kvv1.Keep_KEEP_ALL_KEYS {

@@ -72,7 +72,7 @@ func (call *serverStream) scan(r *kvv1.ScanRequest, send func(*kvv1.ScanPage) er
 	if err != nil {
 		return err
 	}
-	stored := confineScan(call.ctx, &spec)
+	stored := s.confineScan(call.ctx, &spec)
 	view, err := call.view(group, r, stored)
 	if err != nil {
 		return err

@@ -142,7 +142,7 @@ func (w *shardWatch) sendSets(events []watchhub.Event) ([]watchhub.Event, error)
 	db := database.From(w.call.ctx)
 	for size := 0; len(sets) < len(events) && events[len(sets)].Set != nil && hasRoom(size, events[len(sets)].SetBytes); {
 		size += events[len(sets)].SetBytes
-		set, err := w.adapt(loadSet(db, w.call.server.hideRenameSources(w.call.ctx, events[len(sets)].Set)))
+		set, err := w.adapt(w.call.server.showSet(w.call.ctx, db, events[len(sets)].Set))
 		if err != nil && len(sets) == 0 {
 			return nil, err
 		}

@@ -131,7 +131,7 @@ func (w *sharedWatches) wireEvents(events []watchhub.Event) []*kvv1.WatchEvent {
 	}, len(events))
 	for i := range events {
 		e, m := &events[i], &memory[i].event
-		m.Ids, m.Slots, m.Set = e.IDs, &memory[i].slots, loadSet(w.db, w.server.hideRenameSources(w.call.ctx, e.Set))
+		m.Ids, m.Slots, m.Set = e.IDs, &memory[i].slots, w.server.showSet(w.call.ctx, w.db, e.Set)
 		m.Slots.From, m.Slots.To = uint32(e.Slots.From), uint32(e.Slots.To)
 		switch {
 		case e.Err != nil:

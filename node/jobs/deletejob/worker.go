@@ -109,6 +109,7 @@ func (w *Worker) view(ctx context.Context, keys keyrange.Range) (kvserver.View, 
 func (w *Worker) sweep(ctx context.Context, view kvserver.View, keys keyrange.Range, req *peerv1.DeleteStepRequest, step *peerv1.DeleteStepResponse) error {
 	spec := scan.Spec{ // without a time, since a key that has expired by this leader's clock may not have by the next one's
 		Shard: view.Info().Record.Shard, Slots: keys.Slots, Database: &keys.Database, From: req.Spec.From, To: req.Spec.To, After: req.After, KeysOnly: true,
+		WithoutNamespaces: !w.guard.Grants(ctx, access.Write, database.Namespaces.Bound(nil)),
 	}
 	var pages *scan.Scan
 	pacing, cancel := context.WithTimeout(ctx, stepTime)

@@ -3,7 +3,6 @@ package scan
 import (
 	"bytes"
 
-	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -105,8 +104,8 @@ func (w *indexWalk) isCached(slot shardmap.Slot) (known bool) {
 
 // nextKey moves to the next entry of the scan's database.
 func (w *indexWalk) nextKey() (key []byte, ok bool) {
-	if ok = w.move(); ok && w.probe.db == 0 && database.InGap(w.at.Index.Key()) {
-		ok = w.seek(beyondGap(w.spec.Reverse), nil)
+	if ok = w.move(); ok && w.probe.inGap(w.at.Index.Key()) {
+		ok = w.seek(w.probe.beyondGap(w.spec.Reverse), nil)
 	}
 	if !ok {
 		return nil, false

@@ -41,6 +41,8 @@ type Spec struct {
 	// Database, if set, limits the scan to one database. Bounds and items then have its keys instead of
 	// stored keys.
 	Database *database.Number
+	// WithoutNamespaces leaves the etcd namespaces out of a scan of all databases.
+	WithoutNamespaces bool
 	// Keys in [From, To); an empty To has no bound.
 	From, To []byte
 	Reverse  bool
@@ -196,6 +198,11 @@ func newScan(spec Spec, of parts, at Cursor) *Scan {
 	if spec.Database != nil {
 		s.probe.db = *spec.Database
 	}
+	if s.probe.db == 0 {
+		s.probe.gap = database.Gap
+	} else if spec.WithoutNamespaces {
+		s.probe.gap = database.Range{From: database.Namespaces.Prefix(nil), To: database.Namespaces.End()}
+	}
 	if spec.Order == ByKey {
 		s.spec.After = nil
 		s.done = !s.spec.skipPast(spec.After)
@@ -336,6 +343,7 @@ type probe struct {
 	parts  parts
 	locked map[string]bool
 	db     database.Number
+	gap    database.Range // the stored keys that are passed over; empty for none
 	buf    []byte
 
 	listsExpired bool
@@ -398,11 +406,11 @@ func (p *probe) move(reverse bool) (bool, error) {
 	return p.moved(p.at.Next(), reverse)
 }
 
-// moved completes a move. In database 0, it skips the other databases of the slot that it has reached.
+// moved completes a move. It skips the gap of the slot that it has reached.
 func (p *probe) moved(ok, reverse bool) (bool, error) {
-	if ok && p.db == 0 {
-		if slot, stored, _ := state.ParseDataKey(p.at.Key()); database.InGap(stored) {
-			ok = p.seekStored(slot, beyondGap(reverse), nil, reverse)
+	if ok && p.gap.To != "" {
+		if slot, stored, _ := state.ParseDataKey(p.at.Key()); p.inGap(stored) {
+			ok = p.seekStored(slot, p.beyondGap(reverse), nil, reverse)
 		}
 	}
 	if ok {
@@ -411,12 +419,16 @@ func (p *probe) moved(ok, reverse bool) (bool, error) {
 	return false, p.at.Error()
 }
 
-// beyondGap is where a scan of database 0 continues when it has met another database.
-func beyondGap(reverse bool) string {
+func (p *probe) inGap(stored []byte) bool {
+	return database.Marked(stored) && string(stored) >= p.gap.From && string(stored) < p.gap.To
+}
+
+// beyondGap is where a scan continues when it has met the gap.
+func (p *probe) beyondGap(reverse bool) string {
 	if reverse {
-		return database.Gap.From
+		return p.gap.From
 	}
-	return database.Gap.To
+	return p.gap.To
 }
 
 // key returns the key at the cursor. The keys of other databases do not count as data (DB3).
