@@ -80,13 +80,13 @@ func (n *Node) openMux(l net.Listener) *portmux.Mux {
 func (n *Node) openServers(handlers *services, mux *portmux.Mux) *servers {
 	clientGate := n.guard.ServerOptions(n.kv.ClientCredentials(n.guard.ClientCredentials()))
 	clientGate = append(clientGate, grpc.ChainUnaryInterceptor(handlers.restoreSteps.CheckFence))
-	clientOptions := append(serverOptions(n.kv.Limits().MaxFrameBytes), grpc.KeepaliveParams(clientPings))
+	clientOptions := append(serverOptions(n.kv.Limits().MaxFrameBytes), grpc.KeepaliveParams(clientPings), n.ports.Signpost().DirectEtcdCalls())
 	peerGate := n.guard.ServerOptions(n.kv.PeerCredentials(auth.PeerCredentials()))
 	s := &servers{
 		mux:     mux,
 		clients: grpc.NewServer(slices.Concat(clientOptions, clientGate, n.kv.ServerOptions())...),
 		peers:   grpc.NewServer(slices.Concat(n.kv.ServerOptions(), serverOptions(transport.MaxEnvelopeBytes), peerGate)...),
-		refused: grpc.NewServer(append(serverOptions(maxRefusedBytes), n.guard.RefusingOptions()...)...),
+		refused: grpc.NewServer(append(slices.Concat(serverOptions(maxRefusedBytes), n.guard.RefusingOptions()), n.ports.Signpost().DirectEtcdCalls())...),
 	}
 	n.health = health.NewServer()
 	for _, server := range []*grpc.Server{s.clients, s.peers} {

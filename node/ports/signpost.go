@@ -33,3 +33,6 @@ func signFor(flag, listen, advertise, address string) wrongport.Port {
 
 // Signpost lets the node's other listeners direct clients to these.
 func (ls *Listeners) Signpost() wrongport.Signpost { return ls.signpost }
+
+// Signpost is that of the listeners.
+func (p *Ports) Signpost() wrongport.Signpost { return p.o.Listeners.signpost }

@@ -23,6 +23,12 @@ type Server struct {
 	KV   *kvserver.Server
 }
 
+// asCaller returns the context of a forwarded request. The permissions are checked again, except on etcd
+// namespaces: only the first node, which has checked them, knows the keys inside that a request is for.
+func asCaller(ctx context.Context, user string) context.Context {
+	return access.Checked(access.With(ctx, access.Forwarded(user)))
+}
+
 // Forward implements peerv1.PeerServer.
 func (s *Server) Forward(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	if err := s.Dir.CheckCluster(req.GetClusterId()); err != nil {
@@ -31,7 +37,7 @@ func (s *Server) Forward(ctx context.Context, req *peerv1.ForwardRequest) (*peer
 	if req.GetOperation() == nil {
 		return nil, kverr.New(kverr.Invalid, "no operation to forward")
 	}
-	return &peerv1.ForwardResponse{Answer: s.KV.ServeOperation(access.With(ctx, access.Forwarded(req.GetCaller())), req.GetOperation())}, nil
+	return &peerv1.ForwardResponse{Answer: s.KV.ServeOperation(asCaller(ctx, req.GetCaller()), req.GetOperation())}, nil
 }
 
 // ApplySteps implements peerv1.PeerServer.
@@ -48,7 +54,7 @@ func (s *Server) ForwardBatch(ctx context.Context, req *peerv1.ForwardBatchReque
 	if err := s.checkBatch(req); err != nil {
 		return nil, err
 	}
-	return s.batchResponse(req, s.KV.ServeBatch(access.With(ctx, access.Forwarded(req.Caller)), req.Operations, deadline)), nil
+	return s.batchResponse(req, s.KV.ServeBatch(asCaller(ctx, req.Caller), req.Operations, deadline)), nil
 }
 
 // serveBatch serves a batch on the shared stream, where a large reply would delay all others.
@@ -56,7 +62,7 @@ func (s *Server) serveBatch(ctx context.Context, req *peerv1.ForwardBatchRequest
 	if err := s.checkBatch(req); err != nil {
 		return nil, err
 	}
-	answers, err := s.KV.ServeCheapBatch(access.With(ctx, access.Forwarded(req.Caller)), req.Operations, deadline)
+	answers, err := s.KV.ServeCheapBatch(asCaller(ctx, req.Caller), req.Operations, deadline)
 	if err != nil {
 		return nil, err
 	}

@@ -144,7 +144,10 @@ func (s *Server) serveStream(service any, transport grpc.ServerStream, info *grp
 	case err = <-result:
 	case <-ctx.Done():
 	}
-	if ctx.Err() != nil {
+	switch {
+	case s.stopping.Err() != nil: // the service may have noticed it first
+		return rpctypes.ErrGRPCStopped
+	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	}
 	return err

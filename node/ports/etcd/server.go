@@ -96,7 +96,9 @@ func Start(o Options) *Server {
 		members: members.New(o.Cluster, o.Executor.Map, o.TLS != nil), supervised: make(map[*supervised]struct{}),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
-	s.gateway = gateway.New(gateway.Options{Unary: s.unary, Stream: s.stream, MaxMessageBytes: maxMessageBytes, Memory: o.Executor.Memory()})
+	s.gateway = gateway.New(gateway.Options{
+		Unary: s.unary, Stream: s.stream, MaxMessageBytes: maxMessageBytes, MaxItems: maxTxnItems, Memory: o.Executor.Memory(),
+	})
 	s.grpc = s.newGRPCServer()
 	s.http = s.newHTTPServer()
 	s.registerServices()
@@ -128,7 +130,7 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, service any) {
 
 func (s *Server) newGRPCServer() *grpc.Server {
 	return grpc.NewServer(
-		grpc.Creds(s.o.Charging(newConnCredentials())), grpc.ForceServerCodecV2(grpcmem.Codec()),
+		grpc.Creds(s.o.Charging(newConnCredentials())), grpc.ForceServerCodecV2(boundedCodec{grpcmem.Codec()}),
 		grpc.UnaryInterceptor(s.unary), grpc.StreamInterceptor(s.stream), grpc.UnknownServiceHandler(s.unknown),
 		grpc.MaxRecvMsgSize(maxMessageBytes), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow), grpc.NumStreamWorkers(streamWorkers),
@@ -145,8 +147,8 @@ const streamWorkers = 256
 func (s *Server) newHTTPServer() *http.Server {
 	mux := http.NewServeMux()
 	s.handleProbes(mux)
-	mux.Handle("/v3/", s.gateway)
-	mux.Handle("/v3beta/", s.gateway)
+	mux.HandleFunc("/v3/", s.serveGateway)
+	mux.HandleFunc("/v3beta/", s.serveGateway)
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, s.o.Signpost.Line(portName, wrongport.HTTP), http.StatusNotFound)
 	})
@@ -155,6 +157,13 @@ func (s *Server) newHTTPServer() *http.Server {
 		MaxHeaderBytes: maxHeaderBytes, ReadTimeout: httpTimeout, WriteTimeout: 2 * httpTimeout, IdleTimeout: httpIdleTimeout,
 		ErrorLog: slog.NewLogLogger(s.o.Logger.Handler(), slog.LevelDebug),
 	}
+}
+
+// serveGateway counts the handler, since a connection is no longer tracked once it has become a WebSocket.
+func (s *Server) serveGateway(w http.ResponseWriter, r *http.Request) {
+	s.running.Add(1)
+	defer s.running.Done()
+	s.gateway.ServeHTTP(w, r)
 }
 
 // track lets Shutdown wait for the handlers of HTTP connections, which http.Server.Close does not do.

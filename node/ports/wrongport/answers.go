@@ -12,7 +12,8 @@ const maxPieces = 256
 
 const plainText = "text/plain; charset=utf-8"
 
-func answerHTTP1(_ io.Reader, out io.Writer, line string) error {
+func answerHTTP1(_ io.Reader, out io.Writer, lineFor func(Protocol) string) error {
+	line := lineFor(HTTP)
 	const head = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
 	_, err := fmt.Fprintf(out, head+"Content-Type: %s\r\nContent-Length: %d\r\n\r\n%s\n", plainText, len(line)+1, line)
 	return err
@@ -21,7 +22,8 @@ func answerHTTP1(_ io.Reader, out io.Writer, line string) error {
 // answerRedis fails every command, because libraries ignore the errors of the commands that they send
 // first. It takes each line that begins with an asterisk for a command. A value can look like that too,
 // which only causes one more error.
-func answerRedis(in io.Reader, out io.Writer, line string) error {
+func answerRedis(in io.Reader, out io.Writer, lineFor func(Protocol) string) error {
+	line := lineFor(Redis)
 	lines := bufio.NewReader(in)
 	for range maxPieces {
 		piece, err := lines.ReadSlice('\n')

@@ -29,7 +29,7 @@ const (
 const handshakeDelay = 700 * time.Millisecond
 
 // answerHTTP2 completes the handshake and fails every call, since gRPC shows no text from a failed handshake.
-func answerHTTP2(in io.Reader, out io.Writer, line string) error {
+func answerHTTP2(in io.Reader, out io.Writer, lineFor func(Protocol) string) error {
 	if _, err := io.CopyN(io.Discard, in, int64(len(http2.ClientPreface))); err != nil {
 		return err
 	}
@@ -39,12 +39,12 @@ func answerHTTP2(in io.Reader, out io.Writer, line string) error {
 	frames.MaxHeaderListSize, frames.ReadMetaHeaders = maxFrameBytes, hpack.NewDecoder(headerTableBytes, nil)
 	err := frames.WriteSettings()
 	for i := 0; i < maxPieces && err == nil; i++ {
-		err = answerFrame(frames, line)
+		err = answerFrame(frames, lineFor)
 	}
 	return err
 }
 
-func answerFrame(frames *http2.Framer, line string) error {
+func answerFrame(frames *http2.Framer, lineFor func(Protocol) string) error {
 	frame, err := frames.ReadFrame()
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func answerFrame(frames *http2.Framer, line string) error {
 		}
 	case *http2.MetaHeadersFrame:
 		if slices.ContainsFunc(frame.Fields, announcesGRPC) {
-			return failCall(frames, frame.StreamID, line)
+			return failCall(frames, frame.StreamID, lineFor(OfMethod(frame.PseudoValue("path"))))
 		}
 		return failRequest(frames, frame.StreamID)
 	}

@@ -21,9 +21,10 @@ const (
 var openings = []struct {
 	protocol Protocol
 	pattern  *regexp.Regexp
-	answer   func(in io.Reader, out io.Writer, line string) error
+	answer   func(in io.Reader, out io.Writer, lineFor func(Protocol) string) error
 }{
 	{GRPC, regexp.MustCompile(`^PRI \* HTTP/2\.0\r\n`), answerHTTP2},
+	{Etcd, regexp.MustCompile(`^POST /v3(beta)?/\S* HTTP/1\.[01]\r\n`), answerHTTP1},
 	{HTTP, regexp.MustCompile(`^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /\S* HTTP/1\.[01]\r\n`), answerHTTP1},
 	{Redis, regexp.MustCompile(`^\*[0-9]`), answerRedis},
 }
@@ -87,32 +88,38 @@ func (c *conn) begin(first []byte) error {
 	n, err := c.Conn.Read(first)
 	c.unread = first[:n]
 	for _, o := range openings {
-		if o.protocol != c.port.serves && o.pattern.Match(first[:min(n, window)]) {
-			if line, wrong := c.port.direct(o.protocol); wrong {
-				c.refuse(o.answer, line)
-			}
+		if !c.port.accepts(o.protocol) && o.pattern.Match(first[:min(n, window)]) {
+			c.refuse(o.answer, func(wanted Protocol) string { return c.port.line(o.protocol, wanted) })
 			break
 		}
 	}
 	return err
 }
 
-// direct returns the line for a client that begins another protocol than the port's, unless it is served.
-func (l *listener) direct(begun Protocol) (line string, wrong bool) {
-	if l.serves == Etcd && begun != Redis {
-		return l.signpost.Line(l.name, Etcd), l.signpost.TLS
+// accepts reports whether the port serves a protocol without TLS, or leaves its refusal to the server.
+func (l *listener) accepts(begun Protocol) bool {
+	if l.serves == Etcd {
+		return begun != Redis && !l.signpost.TLS
 	}
-	return l.signpost.Line(l.name, begun), true
+	return begun == l.serves
+}
+
+// line directs a client. What it has begun with may say more than what its answer finds.
+func (l *listener) line(begun, wanted Protocol) string {
+	if begun == Etcd || l.serves == Etcd && begun == HTTP {
+		wanted = Etcd
+	}
+	return l.signpost.Line(l.name, wanted)
 }
 
 // refuse answers, and waits for the client to close. Closing a socket with unread input resets it, and
 // the client could lose the answer.
-func (c *conn) refuse(answer func(io.Reader, io.Writer, string) error, line string) {
+func (c *conn) refuse(answer func(io.Reader, io.Writer, func(Protocol) string) error, lineFor func(Protocol) string) {
 	c.refused = true
 	// A timer leaves the deadlines to the server, which uses them to stop.
 	timeout := time.AfterFunc(answerTimeout, func() { _ = c.Conn.Close() })
 	defer timeout.Stop()
-	if answer(io.MultiReader(bytes.NewReader(c.unread), c.Conn), c.Conn, line) == nil {
+	if answer(io.MultiReader(bytes.NewReader(c.unread), c.Conn), c.Conn, lineFor) == nil {
 		_ = c.CloseWrite() // the server closes the connection in any case
 		_, _ = io.Copy(io.Discard, c.Conn)
 	}

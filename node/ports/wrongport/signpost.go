@@ -1,6 +1,9 @@
 package wrongport
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Protocol is what a client speaks, or what a port serves.
 type Protocol string
@@ -12,6 +15,14 @@ const (
 	Redis Protocol = "Redis"
 	Etcd  Protocol = "etcd" // gRPC and HTTP, with etcd's services
 )
+
+// OfMethod returns Etcd for the full name of one of etcd's gRPC methods, and otherwise GRPC.
+func OfMethod(method string) Protocol {
+	if strings.HasPrefix(method, "/etcdserverpb.") || strings.HasPrefix(method, "/v3") {
+		return Etcd
+	}
+	return GRPC
+}
 
 // Port is where the clients of a protocol should go.
 type Port struct {

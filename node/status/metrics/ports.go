@@ -8,7 +8,7 @@ type PortConnections struct {
 
 func addPorts(b *catalog, from Sources) {
 	s := section(b, "Client ports",
-		"One series for each enabled port: grpc, http, redis, redis-cluster or redis-sentinel. The operations of all ports are counted together.",
+		"One series for each enabled port: grpc, http, redis, redis-cluster, redis-sentinel or etcd. The operations of all ports are counted together.",
 		rows(from.Node, func(f NodeFacts) (all []row[PortConnections]) {
 			for _, p := range f.Ports {
 				all = append(all, row[PortConnections]{labels: []string{p.Port}, value: p})

@@ -27,8 +27,12 @@ func (v *View) findProblem(now time.Time, shards []shardmap.Record) Problem {
 	return noProblem
 }
 
-// Led reports whether this node has reason to believe that it reaches a leader of a shard.
-func (v *View) Led(shard shardmap.Record) bool { return v.seemsLed(shard) || v.reachesLeader(shard) }
+// Led reports whether this node has reason to believe that it reaches a leader of a shard. A replica
+// forgets a leader that it no longer hears. Without one, a quorum is assumed to have elected a leader.
+func (v *View) Led(shard shardmap.Record) bool {
+	leader, here := v.Follows(shard.Shard)
+	return leader != "" || !here && v.mayElect(shard) || v.reachesLeader(shard)
+}
 
 func (v *View) leads(shard shardmap.Record) bool {
 	leader, _ := v.Follows(shard.Shard)

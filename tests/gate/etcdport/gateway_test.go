@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/net/websocket"
+
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -99,9 +101,42 @@ func TestAWatchOfTheGatewayTakesRequestsWhileItStreams(t *testing.T) {
 	})
 }
 
+func TestTheGatewayServesWebSockets(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		address := addressOf(c.Servers[0].Name)
+		open := func(path, request string) *websocket.Conn {
+			socket := must(websocket.NewClient(must(websocket.NewConfig("ws://"+address+path, "http://"+address)), must(c.Dial(t.Context(), address))))
+			t.Cleanup(func() { _ = socket.Close() })
+			must(io.WriteString(socket, request))
+			return socket
+		}
+		expect := func(socket *websocket.Conn, end string) {
+			var message string
+			if err := websocket.Message.Receive(socket, &message); err != nil || !strings.HasSuffix(message, end) {
+				t.Fatalf("got %s, %v; want the end %s", message, err, end)
+			}
+		}
+		watch := open("/v3/watch", `{"create_request":{"key":"aw=="}}`)
+		expect(watch, `"created":true}}`)
+		expect(open("/v3/kv/put", `{"key":"aw=="}`), `"revision":"2","raft_term":"1"}}`)
+		expect(watch, `"version":"1"}}]}}`)
+	})
+}
+
 func TestH1_WebPagesCannotUseTheGateway(t *testing.T) {
 	withWeb(t, func(t *testing.T, w web) {
 		w.expect(421, "this node does not accept the host name", "POST /v3/kv/put", `{"key":"aw=="}`, "Host", "page.test")
 		w.expect(403, "requests from pages of other origins", "POST /v3/kv/put", `{"key":"aw=="}`, "Origin", "http://page.test")
 	})
+}
+
+// newSecureWeb connects with a user's certificate, or with none. Like curl, it offers HTTP/2 too.
+func newSecureWeb(t *testing.T, c secured, user string) web {
+	w := newWeb(t, c.Cluster)
+	transport := w.client.Transport.(*http.Transport)
+	transport.TLSClientConfig = c.TLS(user, 0)
+	transport.TLSClientConfig.NextProtos = nil
+	transport.ForceAttemptHTTP2 = true
+	w.url = strings.Replace(w.url, "http:", "https:", 1)
+	return w
 }

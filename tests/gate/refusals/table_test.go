@@ -10,11 +10,11 @@ import (
 
 // columns has one T for everything that waits, retries or counts time.
 type columns[T any] struct {
-	RetriedWrite, Lock, EphemeralKey, Cache, Mirror, Watch, Pop, DeleteJob, Backup, Probes T
+	RetriedWrite, Lock, EphemeralKey, Cache, Mirror, Watch, Pop, DeleteJob, Backup, Probes, EtcdCalls, EtcdWatch T
 }
 
 var observers = columns[func(*world) string]{
-	retryWrite, passLock, keepKey, readThrough, followMirror, followWatch, popJobs, runDeleteJob, backUp, probe,
+	retryWrite, passLock, keepKey, readThrough, followMirror, followWatch, popJobs, runDeleteJob, backUp, probe, callEtcd, followEtcdWatch,
 }
 
 type row struct {
@@ -27,14 +27,16 @@ var table = []row{
 	{"quota", quota, columns[string]{
 		"first result", // retried write
 		"holder keeps it; candidate fails: quota", // lock
-		"stays",          // ephemeral key
-		"origin's value", // cache
-		"continues",      // mirror
-		"continues",      // watch
-		"pops",           // pop
-		"finishes",       // delete job
-		"succeeds",       // backup
-		"serving",        // probes
+		"stays",            // ephemeral key
+		"origin's value",   // cache
+		"continues",        // mirror
+		"continues",        // watch
+		"pops",             // pop
+		"finishes",         // delete job
+		"succeeds",         // backup
+		"serving",          // probes
+		"put: ok; get: ok", // etcd calls
+		"continues",        // etcd watch
 	}},
 	{"low disk", lowDisk, columns[string]{
 		"first result", // retried write
@@ -47,6 +49,8 @@ var table = []row{
 		"finishes",       // delete job
 		"succeeds",       // backup
 		"serving",        // probes
+		"put: mvcc: database space exceeded; get: ok", // etcd calls
+		"continues", // etcd watch
 	}},
 	{"user limit", userLimit, columns[string]{
 		"overloaded, unknown",                             // retried write
@@ -59,18 +63,22 @@ var table = []row{
 		"finishes",          // delete job
 		"succeeds",          // backup
 		"serving",           // probes
+		"put: too many requests; get: too many requests", // etcd calls
+		"ends: Unavailable", // etcd watch
 	}},
 	{"overload", overload, columns[string]{
 		"overloaded, unknown", // retried write
 		"holder is told of its loss; candidate waits, then takes it", // lock
-		"stays",              // ephemeral key
-		"fails: unavailable", // cache
-		"continues",          // mirror
-		"continues",          // watch
-		"TRYAGAIN",           // pop
-		"finishes",           // delete job
-		"succeeds",           // backup
-		"serving",            // probes
+		"stays",                           // ephemeral key
+		"fails: unavailable",              // cache
+		"continues",                       // mirror
+		"continues",                       // watch
+		"TRYAGAIN",                        // pop
+		"finishes",                        // delete job
+		"succeeds",                        // backup
+		"serving",                         // probes
+		"put: too many requests; get: ok", // etcd calls
+		"continues",                       // etcd watch
 	}},
 	{"permission", permission, columns[string]{
 		"denied, unknown", // retried write
@@ -83,18 +91,22 @@ var table = []row{
 		"fails: denied", // delete job
 		"succeeds",      // backup
 		"serving",       // probes
+		"put: permission denied; get: permission denied", // etcd calls
+		"is canceled", // etcd watch
 	}},
 	{"no quorum", noQuorum, columns[string]{
 		"unavailable, unknown", // retried write
 		"holder is told of its loss; candidate waits, then takes it", // lock
-		"stays",              // ephemeral key
-		"fails: unavailable", // cache
-		"continues",          // mirror
-		"continues",          // watch
-		"TRYAGAIN",           // pop
-		"finishes",           // delete job
-		"fails: unavailable", // backup
-		"not serving",        // probes
+		"stays",                              // ephemeral key
+		"fails: unavailable",                 // cache
+		"continues",                          // mirror
+		"continues",                          // watch
+		"TRYAGAIN",                           // pop
+		"finishes",                           // delete job
+		"fails: unavailable",                 // backup
+		"not serving",                        // probes
+		"put: Unavailable; get: Unavailable", // etcd calls
+		"ends: no leader",                    // etcd watch
 	}},
 	{"cut off", cutOff, columns[string]{
 		"unavailable, unknown",                // retried write
@@ -107,6 +119,8 @@ var table = []row{
 		"finishes",                            // delete job
 		"fails: unavailable",                  // backup
 		"not serving",                         // probes
+		"put: Unavailable; get: Unavailable",  // etcd calls
+		"ends: no leader",                     // etcd watch
 	}},
 	{"standby", standby, columns[string]{
 		"cannot begin: not-primary, unknown", // retried write
@@ -119,30 +133,36 @@ var table = []row{
 		"cannot begin: not primary",          // delete job
 		"fails: invalid",                     // backup
 		"not serving",                        // probes
+		"put: Unavailable; get: Unavailable", // etcd calls
+		"cannot begin: Unavailable",          // etcd watch
 	}},
 	{"demoted", demoted, columns[string]{
 		"not-primary, unknown", // retried write
 		"holder is told of its loss; candidate fails: not primary", // lock
-		"stays",              // ephemeral key
-		"fails: not primary", // cache
-		"continues",          // mirror
-		"continues",          // watch
-		"READONLY",           // pop
-		"must end first",     // delete job
-		"succeeds",           // backup
-		"not serving",        // probes
+		"stays",                              // ephemeral key
+		"fails: not primary",                 // cache
+		"continues",                          // mirror
+		"continues",                          // watch
+		"READONLY",                           // pop
+		"must end first",                     // delete job
+		"succeeds",                           // backup
+		"not serving",                        // probes
+		"put: Unavailable; get: Unavailable", // etcd calls
+		"ends: Unavailable",                  // etcd watch
 	}},
 	{"expired lease", expiredLease, columns[string]{
 		"unavailable, unknown", // retried write
 		"holder is told of its loss; candidate waits, then takes it", // lock
-		"stays",              // ephemeral key
-		"fails: unavailable", // cache
-		"continues",          // mirror
-		"continues",          // watch
-		"TRYAGAIN",           // pop
-		"finishes",           // delete job
-		"succeeds",           // backup
-		"not serving",        // probes
+		"stays",                              // ephemeral key
+		"fails: unavailable",                 // cache
+		"continues",                          // mirror
+		"continues",                          // watch
+		"TRYAGAIN",                           // pop
+		"finishes",                           // delete job
+		"succeeds",                           // backup
+		"not serving",                        // probes
+		"put: Unavailable; get: Unavailable", // etcd calls
+		"ends: Unavailable",                  // etcd watch
 	}},
 	{"restoring", restoring, columns[string]{
 		"cannot begin: unavailable, unknown", // retried write
@@ -155,6 +175,8 @@ var table = []row{
 		"cannot begin: unavailable",          // delete job
 		"fails: conflict",                    // backup
 		"not serving",                        // probes
+		"put: Unavailable; get: Unavailable", // etcd calls
+		"cannot begin: Unavailable",          // etcd watch
 	}},
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/bounded"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
@@ -43,7 +44,10 @@ const (
 	scheduleLocation = "/schedule"
 )
 
-var appRole = &adminv1.AccessRole{Name: app, Rules: []*adminv1.AccessRule{{Prefix: []byte(prefix), Read: true, Write: true}}}
+var (
+	appRules = []*adminv1.AccessRule{{Prefix: []byte(prefix), Read: true, Write: true}}
+	appRole  = &adminv1.AccessRole{Name: app, Rules: appRules, Databases: []*adminv1.DatabaseRules{{Database: uint32(database.Namespaces), Rules: appRules}}}
+)
 
 // world is the cluster of one row. Columns that use a single node use n1.
 type world struct {
@@ -63,6 +67,7 @@ func newWorld(t *testing.T, r reason) *world {
 		Configure: func(i int, c *config.Config) {
 			nodetest.WithAdmin(i, c)
 			c.RedisListen, c.HTTPListen = c.Name+".test:6379", c.Name+".test:443"
+			c.EtcdListen = c.Name + ".test:2379"
 		},
 		WrapDisk: func(_ int, disk vfs.FS) vfs.FS {
 			limited, err := quotafs.New(disk, "/data", 300<<20)

@@ -3,5 +3,5 @@
 // It calls the handlers in process, with the context of the HTTP request, so a call keeps the identity of its
 // connection. Requests and responses are charged to client memory, and a client must transfer them in time.
 //
-// The package starts no goroutines.
+// A request on a WebSocket may own one goroutine, which notices when its client leaves.
 package gateway

@@ -47,10 +47,13 @@ type exchange struct {
 	conn *http.ResponseController
 
 	streams, bidirectional bool
+	endless                bool           // the body is a WebSocket
+	reader                 sync.WaitGroup // of awaitClose
 
 	receiving sync.Mutex
 	body      io.Reader
 	drained   atomic.Bool // the body has ended
+	begun     bool        // a request has been received
 	requests  *json.Decoder
 	size      int // of what was read for the current message
 	received  *clientmem.Account
@@ -107,13 +110,18 @@ func (x *exchange) RecvMsg(m any) error {
 	if x.ended.Load() {
 		return errEnded
 	}
-	if x.drained.Load() && !x.bidirectional {
+	if x.begun && !x.bidirectional {
 		return io.EOF
 	}
+	x.begun = true
 	x.size = 0
 	x.received.Release()
 	err := x.decode(m.(proto.Message))
-	if !x.bidirectional && (err == nil || err == io.EOF) { // an empty body is an empty request
+	switch {
+	case x.bidirectional:
+	case x.endless:
+		x.awaitClose()
+	case err == nil || err == io.EOF: // an empty body is an empty request
 		_, err = io.Copy(io.Discard, x) // only at its end does the server watch for a client that leaves
 	}
 	if _, isStatus := status.FromError(err); isStatus || err == io.EOF {
@@ -126,6 +134,9 @@ func (x *exchange) decode(message proto.Message) error {
 	var text json.RawMessage
 	if err := x.requests.Decode(&text); err != nil {
 		return err
+	}
+	if bytes.Count(text, []byte("{")) > 2*x.o.MaxItems { // an operation has two objects, and strings are base64
+		return rpctypes.ErrGRPCTooManyOps
 	}
 	if err := decoding.Unmarshal(text, message); err != nil {
 		return err
@@ -200,11 +211,15 @@ func (x *exchange) finish(err error) {
 		}
 		_ = x.send(runtime.HTTPStatusFromCode(failure.Code()), "error", failure.Proto()) // there is nobody else to tell
 	}
-	if x.bidirectional && !x.drained.Load() {
+	if x.endless || x.bidirectional && !x.drained.Load() {
 		_ = x.conn.SetReadDeadline(time.Now()) // the handler may be waiting for a request
 	}
 	x.receiving.Lock()
 	defer x.receiving.Unlock()
+	if x.endless {
+		_ = x.conn.SetReadDeadline(time.Now()) // awaitClose may have just cleared it
+		x.reader.Wait()
+	}
 	x.received.Release()
 	_ = x.conn.SetWriteDeadline(time.Now().Add(stepTimeout)) // for the end of the response
 }

@@ -23,6 +23,7 @@ type Options struct {
 	Unary           grpc.UnaryServerInterceptor
 	Stream          grpc.StreamServerInterceptor
 	MaxMessageBytes int // of a request in its binary form
+	MaxItems        int // of a transaction, which bounds what decoding allocates
 	Memory          *clientmem.Pool
 }
 
@@ -83,7 +84,14 @@ func pathsOf(service, method string) (paths []string) {
 
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	x := newExchange(&g.o, w, r)
+	if isUpgrade(r) {
+		g.upgrade(w, r)
+		return
+	}
+	g.serve(newExchange(&g.o, w, r), r)
+}
+
+func (g *Gateway) serve(x *exchange, r *http.Request) {
 	switch serve := g.routes[strings.Replace(r.URL.Path, "/v3beta/", "/v3/", 1)]; {
 	case serve == nil:
 		x.finish(status.Error(codes.NotFound, "Not Found"))
