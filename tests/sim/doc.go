@@ -33,7 +33,7 @@
 // A plan with leases (leases.go) runs the cache workload, whose clients are paused, cut off in one
 // direction and delayed, while the monotonic clocks of clients and nodes run at wrong rates.
 //
-// Each random plan also has three features (features.go), such as changing settings, a delete job or a
+// Each random plan also has some features (features.go), such as changing settings, a delete job or a
 // job queue on the Redis port, because faults lie where features meet. Six consecutive seeds have all of
 // them, and -sim.features chooses them instead. The table coverage says what each must have exercised.
 //
@@ -118,6 +118,12 @@
 // during its call (ledgers.go). No call may fail unless a node crashes, except that another writer may
 // cause a conflict of Begin. A request to the HTTP port, a Redis port or the Keyspace service is repeated
 // on another node only if its own node has been stopped or paused.
+//
+// # Namespaces
+//
+// These plans (etcd.go) run the clients of package etcdload in two namespaces, and package revisions checks
+// them. A fault strikes amid the steps of a large deletion. After the faults, abandoned leases must expire,
+// every node must serve a write, and every watch must receive it.
 //
 // # Leases
 //

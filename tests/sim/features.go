@@ -38,6 +38,7 @@ var features = []feature{
 	{name: "trims", add: addSlowLoad(workload.Trims)},
 	{name: "notifications", add: func(p *Plan, _ *rand.Rand) { p.addPortLoads(notifiedClients) }},
 	{name: "sentinel", add: addSentinel},
+	{name: "etcd", add: addEtcd},
 }
 
 // hands is the number of consecutive seeds, from 1 on, among which all features are dealt.

@@ -58,6 +58,7 @@ var coverage = []struct {
 	{"queues", 1, func(r Report, _ int) error { return r.Queues.Enough() }},
 	{"consumer-groups", 1, func(r Report, _ int) error { return groups.Enough(r.Traffic) }},
 	{"trims", 1, func(r Report, _ int) error { return atLeast(1, "trims", r.Traffic[workload.Trims]) }},
+	{"etcd", 2, enoughEtcd},
 }
 
 func enoughScripts(r Report, runs int) error {

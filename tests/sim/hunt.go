@@ -22,6 +22,9 @@ const (
 // hunt runs a probe that waits for the moment that a fault is meant to bring
 // about, and reads then: by luck the moment is seldom met.
 func (s *scenario) hunt(step fault.Step, do func(p *probe, until time.Duration)) {
+	if s.plan.NoProbes {
+		return
+	}
 	s.hunts++
 	p, until := s.newProbe(hunterIDs+s.hunts, false), min(step.At+step.For, s.plan.Length)
 	s.sequences.Go(func() { do(p, until) })

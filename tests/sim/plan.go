@@ -41,6 +41,7 @@ type Plan struct {
 	Settings   bool     // cluster settings change, see settingChanger
 	Movers     int      // further operators who move replicas at the same time, see crowd
 	NoMirrors  bool     // saves their time where their keys are of no interest
+	NoProbes   bool     // the same for all that reads replicas directly, except the comparer
 	Holder     bool     // one client holds leases although there is no cache workload
 	SlowCalls  bool     // the RPCs of the loads are delayed, see slowCalls
 	// ApplyDelay is the longest that every replica waits before it applies entries, apart from faults.
@@ -61,6 +62,8 @@ type Plan struct {
 	DeleteJobs bool
 	// Quotas adds a writer that keeps reaching its storage quota, see tenant.
 	Quotas bool
+	// Namespaces have clients on the etcd port, see etcdLoads.
+	Namespaces []string
 	// Liveness, unless nil, is a further phase in which progress is demanded.
 	Liveness *livenessPlan
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
+	"github.com/ringfort/ringfort/tests/checker/revisions"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/history"
 	"github.com/ringfort/ringfort/tests/model"
@@ -43,6 +44,7 @@ type Report struct {
 	Index                                  IndexReport
 	Spread                                 SpreadReport
 	Cache                                  workload.CacheActivity
+	Etcd                                   revisions.Counts
 	Queues                                 workload.QueueActivity
 	Ranges                                 workload.RangeActivity
 	Ports                                  map[portLoad]workload.PortActivity
@@ -54,6 +56,7 @@ func (s *scenario) report(ops []history.Op) Report {
 		AskedDeposed: int(s.asked.deposed.Load()), AskedLagging: int(s.asked.lagging.Load()),
 		Compared: s.comparer.pairs, Faults: s.injected, Messages: s.messageFaults.tally(), Mirror: s.mirrors.report, Index: s.indexes.report,
 		Traffic: make(map[string]int), Ports: make(map[portLoad]workload.PortActivity), Waits: s.waits,
+		Etcd: make(revisions.Counts),
 	}
 	s.visits(&r)
 	if s.mover != nil {
@@ -153,6 +156,7 @@ func (r *Report) add(o Report) {
 	addCounts(r.CutAt, o.CutAt)
 	addCounts(r.Traffic, o.Traffic)
 	addCounts(r.Messages, o.Messages)
+	addCounts(r.Etcd, o.Etcd)
 	addCounts(r.Queues, o.Queues)
 	for through, more := range o.Ports {
 		sum := r.Ports[through]

@@ -65,6 +65,7 @@ type scenario struct {
 	secrets       *secrets
 	deleter       *deleter
 	tenant        *tenant
+	etcd          *etcdLoads
 	mirrors       mirrors
 	loads         loads
 	owners        owners
@@ -115,6 +116,9 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			if p.Ports || p.Liveness != nil {
 				openPorts(c)
 			}
+			if len(p.Namespaces) > 0 {
+				c.EtcdListen = etcdAddress(c.Listen)
+			}
 			if p.Storage.FastRepairs {
 				c.SnapshotRate = config.Auto
 			}
@@ -154,6 +158,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.secrets = &secrets{s: s}
 	s.deleter = &deleter{s: s}
 	s.tenant = &tenant{s: s}
+	s.etcd = &etcdLoads{s: s}
 	s.leased = &leasedReads{s: s}
 	s.spread = &spreadReads{s: s}
 	s.factors = &factorChanger{s: s}
@@ -193,7 +198,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	err = errors.Join(err, s.mirrors.finish(well), s.upgrader.close(well))
 	ops := s.work.history.Ops()
 	report := s.report(ops)
-	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report))
+	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report), s.etcd.finish(well, &report))
 	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.secrets.finish(well), s.leased.stale, s.spread.wrong)
 	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), p.checkShards(ops)), report.loud())
 }
@@ -229,12 +234,15 @@ func (s *scenario) startClients() (stop func(), err error) {
 		return nil, err
 	}
 	workers.Go(func() { s.work.Work(s.work.World, quit) })
-	for i := range probes {
-		p := s.newProbe(probeIDs+i, i == 0)
-		workers.Go(func() { p.run(quit) })
+	if !s.plan.NoProbes {
+		for i := range probes {
+			p := s.newProbe(probeIDs+i, i == 0)
+			workers.Go(func() { p.run(quit) })
+		}
+		workers.Go(func() { s.indexes.run(quit) })
+		workers.Go(func() { s.leased.run(quit) })
 	}
 	workers.Go(func() { s.comparer.run(quit) })
-	workers.Go(func() { s.indexes.run(quit) })
 	workers.Go(func() { s.upgrader.run(quit) })
 	if s.mover != nil {
 		workers.Go(func() { s.mover.run(quit) })
@@ -246,7 +254,6 @@ func (s *scenario) startClients() (stop func(), err error) {
 	workers.Go(func() { s.merger.run(quit) })
 	workers.Go(func() { s.factors.run(quit) })
 	workers.Go(func() { s.settings.run(quit) })
-	workers.Go(func() { s.leased.run(quit) })
 	workers.Go(func() { s.spread.run(quit) })
 	workers.Go(func() { s.consumers.run(quit) })
 	if s.plan.Backups {
@@ -254,12 +261,13 @@ func (s *scenario) startClients() (stop func(), err error) {
 		workers.Go(func() { s.cutter.count(cl, quit) })
 		workers.Go(func() { s.cutter.run(quit) })
 	}
-	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit), s.tenant.start(quit)); err != nil {
+	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit), s.tenant.start(quit), s.etcd.start()); err != nil {
 		close(quit)
 		return nil, err
 	}
 	return func() {
 		close(quit)
+		s.etcd.stop()
 		workers.Wait()
 		for _, cl := range append(s.work.Clients, s.work.Cached) {
 			if err := cl.Close(); err != nil {
@@ -357,6 +365,12 @@ func (s *scenario) inject(step fault.Step) error {
 		s.after(step, func() error { return s.restart(step.Nodes[0]) })
 	case fault.Hold:
 		s.isolate(step, nodetest.Outside)
+	case paused:
+		if !srv.Up() {
+			return nil
+		}
+		resume := srv.Pause()
+		s.after(step, func() error { resume(); return nil })
 	case fault.Isolate:
 		s.isolate(step)
 	case diskRollback:
@@ -555,6 +569,9 @@ func (s *scenario) recover() error {
 	s.quiet = s.work.Now()
 	s.work.Clients = []*client.Client{cl}
 	if err := s.work.Settle(ctx, s.work.World); err != nil {
+		return err
+	}
+	if err := s.etcd.settle(); err != nil {
 		return err
 	}
 	return errors.Join(s.compareReplicas(), s.indexes.finish())

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
 	"github.com/ringfort/ringfort/internal/testing/testtier"
+	"github.com/ringfort/ringfort/tests/checker/revisions"
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/simkinds"
 	"github.com/ringfort/ringfort/tests/workload"
@@ -33,7 +34,7 @@ func newTotal() Report {
 	return Report{
 		Faults: make(map[fault.Kind]int), Messages: make(map[string]int), Traffic: make(map[string]int), Index: make(IndexReport),
 		Failpoints: make(map[failpoint.Name]int), CutAt: make(map[failpoint.Name]int),
-		Queues: make(workload.QueueActivity), Ports: make(map[portLoad]workload.PortActivity),
+		Queues: make(workload.QueueActivity), Ports: make(map[portLoad]workload.PortActivity), Etcd: make(revisions.Counts),
 	}
 }
 

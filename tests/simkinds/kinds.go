@@ -23,8 +23,8 @@ type Kind struct {
 const defaultGiB = 4
 
 var kinds = []Kind{
-	// The two cheap seeds have three nodes, and are dealt ports, queues and spread gets.
-	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 2, Cheap: 336, Full: 54, Round: 18, Share: 24},
+	// The two cheap seeds have three nodes, and are dealt ports, queues, spread gets and etcd.
+	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 2, Cheap: 1227, Full: 54, Round: 18, Share: 24},
 	{Name: "transactions", Tests: "TestTransactions", Gate: 1, Full: 5, Round: 5, Share: 6},
 	{Name: "liveness", Tests: "TestP11_Liveness", Gate: 2, Full: 12, Round: 12, Share: 6},
 
@@ -35,6 +35,7 @@ var kinds = []Kind{
 	{Name: "clones", Tests: "TestClonedDirectories", Gate: 1, Full: 12, Round: 10, Share: 1},
 	{Name: "controllers", Tests: "TestWH8_AControllerNeverCreatesTooMany", Gate: 1, Full: 6, Round: 20, Share: 1},
 	{Name: "directories", Tests: "TestRG3_DirectoriesUnderFaults", Gate: 1, Full: 6, Round: 12, Share: 3},
+	{Name: "etcd", Tests: "TestNS2_EW1_EW2_LT1_NamespacesUnderFaults", Gate: 1, Full: 20, Round: 20, Share: 3},
 	{Name: "flushes", Tests: "TestFL1_FlushesUnderFaults", Gate: 1, Full: 10, Round: 20, Share: 1},
 	{Name: "freezes", Tests: "TestFreezes", Gate: 1, Full: 2, Round: 5, Share: 1},
 	{Name: "growth", Tests: "TestPM8_PM9_GrowthUnderFaults", Gate: 1, Cheap: 10, Full: 2, Round: 1, Share: 1},
