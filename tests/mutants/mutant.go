@@ -60,6 +60,7 @@ func All() []Mutant {
 		history,
 		caches,
 		ports,
+		namespaces,
 		backups,
 		permissions,
 	)
