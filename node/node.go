@@ -182,7 +182,8 @@ type Parts struct {
 	Replicas *replicas.Service
 	KV       *kvserver.Server
 	Ports    *ports.Ports
+	Guard    *auth.Guard
 }
 
 // Parts returns the node's components, for tests.
-func (n *Node) Parts() Parts { return Parts{n.maps, n.local, n.replicas, n.kv, n.ports} }
+func (n *Node) Parts() Parts { return Parts{n.maps, n.local, n.replicas, n.kv, n.ports, n.guard} }

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/data/namespaces"
 	"github.com/ringfort/ringfort/node/data/namespaces/leasetimers"
+	"github.com/ringfort/ringfort/node/ports/etcd/concurrency"
 	"github.com/ringfort/ringfort/node/ports/etcd/gateway"
 	"github.com/ringfort/ringfort/node/ports/etcd/kv"
 	"github.com/ringfort/ringfort/node/ports/etcd/lease"
@@ -117,9 +118,11 @@ func (s *Server) registerServices() {
 	pb.RegisterClusterServer(s, s.members)
 	pb.RegisterMaintenanceServer(s, s.members)
 	pb.RegisterKVServer(s, kv.Server{})
-	pb.RegisterLeaseServer(s, lease.Server{Timers: s.o.Leases})
+	leases := lease.Server{Timers: s.o.Leases}
+	pb.RegisterLeaseServer(s, leases)
 	s.watches = watch.New(s.o.Executor)
 	pb.RegisterWatchServer(s, s.watches)
+	concurrency.Register(s, leases, s.watches)
 }
 
 // RegisterService implements grpc.ServiceRegistrar, for gRPC and the gateway. It is for Start alone.
