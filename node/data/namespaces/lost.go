@@ -1,11 +1,13 @@
 package namespaces
 
 import (
+	"context"
 	"errors"
 	"slices"
 
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -17,6 +19,19 @@ import (
 func (n Namespace) mayBeLost() bool {
 	slot := shardmap.SlotOf(n.key)
 	return slices.ContainsFunc(n.client.executor.Map().Fences(), func(f shardmap.Fence) bool { return f.Arc.Contains(slot) })
+}
+
+// Current is Do for a Status whose revision a client will see. It first raises that if it is due (NS4).
+func (n Namespace) Current(ctx context.Context) (mvcc.Response, error) {
+	for {
+		res, err := n.Do(ctx, &mvcc.Status{})
+		if err != nil || !res.State.Copied {
+			return res, err
+		}
+		if err := n.finish(ctx); err != nil {
+			return mvcc.Response{}, err
+		}
+	}
 }
 
 // explain lets clients retry while a restore writes the namespace.

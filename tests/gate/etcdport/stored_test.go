@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
@@ -108,15 +109,52 @@ func TestTheQuotaOfADatabaseLeavesANamespaceAlone(t *testing.T) {
 	})
 }
 
+// storedPage returns the default namespace as a backup would have it.
+func storedPage(t *testing.T, kv *client.Client) collection.Patch {
+	reply, _, err := collectionclient.Read(t.Context(), kv, storedDefault, collection.PageCommand(nil))
+	page, _, malformed := collection.PageOf(reply)
+	if err != nil || malformed != nil {
+		t.Fatal(err, malformed)
+	}
+	return page
+}
+
+func TestNS4_TheStatusAfterARestoreHasTheNewRevision(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		user, kv := newCaller(t, c, 0), storedKeysClient(t, c)
+		user.put(t, "k", "kept")
+		saved := storedPage(t, kv)
+		seen := user.put(t, "k", "lost")
+		must(collectionclient.Run(t.Context(), kv, storedDefault, saved.Command()))
+		if got := must(pb.NewMaintenanceClient(user.conn).Status(t.Context(), new(pb.StatusRequest))).Header.Revision; got <= seen {
+			t.Errorf("revision %d follows %d", got, seen)
+		}
+	})
+}
+
+func TestARestoredLeaseExpires(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n, kv := c.Servers[0].Namespace(t, "default"), storedKeysClient(t, c)
+		n.Must(&mvcc.Grant{ID: 7, TTL: 10})
+		n.Must(&mvcc.Put{Key: []byte("k"), Lease: 7})
+		saved := storedPage(t, kv)
+		time.Sleep(8 * time.Second)
+		n.Must(&mvcc.Revoke{ID: 7})
+		must(collectionclient.Run(t.Context(), kv, storedDefault, saved.Command()))
+		for _, want := range []int64{1, 0} {
+			time.Sleep(8 * time.Second)
+			if got := n.Must(&mvcc.Status{}).State.Keys; got != want {
+				t.Errorf("the namespace has %d keys, want %d", got, want)
+			}
+		}
+	})
+}
+
 func TestNS4_ARestoreCancelsTheWatchersOfANamespace(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		user, kv := newCaller(t, c, 0), storedKeysClient(t, c)
 		user.put(t, "k", "kept")
-		reply, _, err := collectionclient.Read(t.Context(), kv, storedDefault, collection.PageCommand(nil))
-		saved, _, malformed := collection.PageOf(reply)
-		if err != nil || malformed != nil {
-			t.Fatal(err, malformed)
-		}
+		saved := storedPage(t, kv)
 		s := user.openWatchStream(t)
 		s.watchAll(0)
 		seen := user.put(t, "k", "lost")

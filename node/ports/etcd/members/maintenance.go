@@ -42,7 +42,7 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRes
 	res := &pb.StatusResponse{Version: Version, StorageVersion: MinorVersion, DowngradeInfo: new(pb.DowngradeInfo)}
 	var state *mvcc.State
 	if shard := ShardOf(s.shards(), caller); s.cluster.Led(shard) {
-		current, err := caller.Do(ctx, &mvcc.Status{})
+		current, err := caller.Current(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -78,7 +78,7 @@ func (s *Server) Alarms(caller *session.Session, state *mvcc.State) []*pb.AlarmM
 // Alarm implements pb.MaintenanceServer.
 func (s *Server) Alarm(ctx context.Context, req *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	caller := session.From(ctx)
-	current, err := caller.Do(ctx, &mvcc.Status{})
+	current, err := caller.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
