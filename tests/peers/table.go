@@ -28,10 +28,12 @@ type tableBench struct {
 	peers    map[string]*contender // by name
 	builds   []*contender          // of Ringfort
 	results  []row
+
+	preloadedNamespaces map[string]bool // by the name of the build
 }
 
 func runTable(ctx context.Context, args []string) error {
-	b := &tableBench{peers: map[string]*contender{}}
+	b := &tableBench{peers: map[string]*contender{}, preloadedNamespaces: map[string]bool{}}
 	shared, f := new(flag.FlagSet), flag.NewFlagSet("peers table", flag.ExitOnError)
 	b.register(shared, "put")
 	b.Duration, b.Warmup = 400*time.Millisecond, 100*time.Millisecond
@@ -172,6 +174,11 @@ func (b *tableBench) measureRow(ctx context.Context, r tableRow) (rows []row, wr
 	var entrants []*entrant
 	for _, c := range slices.Concat([]*contender{b.peers[r.via.peer.name]}, b.builds) {
 		e := &entrant{contender: c.as(c.name)}
+		if r.via.name == etcdPort.name {
+			if err := b.useNamespace(ctx, e.contender); err != nil {
+				return nil, nil, fmt.Errorf("%s: %w", c.name, err)
+			}
+		}
 		e.keys = cmp.Or(r.keys, e.keys)
 		defer func() { closeAll(e.stores) }()
 		if err := e.enter(ctx, &o, r); err != nil {
