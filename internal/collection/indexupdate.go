@@ -25,7 +25,7 @@ const (
 // segmentLength is the number of elements in a new segment. One is divided beyond twice as many. Shorter
 // segments make ranks faster, and longer ones queues.
 func (t Type) segmentLength() int64 {
-	if t == SortedSet {
+	if t == SortedSet || t == Namespace {
 		return 64
 	}
 	return 128
@@ -60,7 +60,7 @@ func (h *Head) NeedsIndex() bool {
 	if h.hasIndex() {
 		return h.sections[sectionRanks][0] == indexBuilding
 	}
-	return h.Type.ordered() && h.Count > indexAbove
+	return (h.Type.ordered() || h.Type == Namespace) && h.Count > indexAbove
 }
 
 // indexed reports whether ranks come from the index. One that is being built is not used, because it

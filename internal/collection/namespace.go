@@ -8,9 +8,10 @@ import (
 )
 
 // This file stores an etcd namespace as a collection (ADR 0132). The head has its state, and its elements
-// are the records of package mvcc, unchanged. In a patch, one more element has the state.
+// are the records of package mvcc, unchanged. In a patch, one more element has the state. Only the live
+// records, which are in elementSpace, have a Count and ranks.
 
-var stateName = []byte{0}
+var stateName = []byte{scoreSpace}
 
 // There is one command for each effect, so that admission need not decode the request.
 var namespaceCommands = []*Spec{
@@ -40,7 +41,6 @@ func (h Head) NamespaceState() mvcc.State {
 }
 
 func (h *Head) setState(state *mvcc.State) {
-	h.Count = state.Keys
 	h.sections[sectionNamespace] = string(state.Encode())
 }
 
@@ -128,6 +128,9 @@ func (r *run) pageOfNamespace(p *Patch, cursor []byte) (next []byte) {
 			next = bytes.Clone(key)
 			return false
 		}
+		if key[0] == pageSpace {
+			return true
+		}
 		e := r.keep(Element{Name: key, Value: value})
 		p.Elements = append(p.Elements, e)
 		size += e.Size()
@@ -185,6 +188,13 @@ func (n namespaceRecords) change(e Element) {
 		n.store(Record{Key: e.Name, Value: e.Value, Deleted: e.Deleted})
 	}
 }
+
+func (n namespaceRecords) Recount(key []byte, delta int64) {
+	n.head.Count += delta
+	n.recount(key, delta)
+}
+
+func (n namespaceRecords) Count(from, to []byte) int64 { return n.count(span{from, to}) }
 
 func (n namespaceRecords) Keep(bytes int) bool {
 	return n.spend(Cost{Returned: bytes}) && n.withinBudget()

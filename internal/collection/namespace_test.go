@@ -272,6 +272,10 @@ func TestNS5_RevisionsAndEventsStayUntilTheyAreCompacted(t *testing.T) {
 			if got, want := n.all(revision), m.at(revision); !slices.EqualFunc(got, want, sameKeyValue) {
 				n.t.Fatalf("revision %d has %v, want %v", revision, got, want)
 			}
+			limited := n.must(&mvcc.Range{Span: mvcc.Everything, Revision: revision, Limit: rng.Int64N(3), CountOnly: rng.IntN(2) == 0})
+			if want := len(m.revisions[revision]); limited.Count != int64(want) {
+				n.t.Fatalf("revision %d counts %d keys, want %d", revision, limited.Count, want)
+			}
 			if got, want := n.events(revision), m.eventsFrom(revision); !slices.EqualFunc(got, want, sameEvent) {
 				n.t.Fatalf("the events from revision %d are %v, want %v", revision, got, want)
 			}
@@ -427,5 +431,24 @@ func TestACommandCannotUnderstateItsEffect(t *testing.T) {
 	cmd.Spec = namespaceCommands[mvcc.Removes]
 	if reply, err := n.run(cmd); err != nil || reply.Kind != KindError || len(n.all(0)) != 0 {
 		t.Errorf("the put gets %+v and %v", reply, err)
+	}
+}
+
+func TestALimitedRangeCountsWithoutVisitingTheKeys(t *testing.T) {
+	n := newNamespace(t, mvcc.Limits{})
+	n.fill("k", 3000, 0)
+	n.must(&mvcc.Delete{Span: mvcc.Span{Key: []byte("k01000"), End: []byte("k01100")}})
+	n.fill("k02", 50, 0)
+	restored := restoreNamespace(t, n.now, n.pages())
+	restored.finish()
+	for _, c := range []struct {
+		n               *storedNamespace
+		revision, count int64
+	}{{n, 2, 2490}, {n, 3, 2390}, {n, 0, 2440}, {restored, 0, 2440}} {
+		r := &mvcc.Range{Span: mvcc.Span{Key: []byte("k00010"), End: []byte("k02500")}, Revision: c.revision, Limit: 5}
+		page := c.n.must(r.Scan())
+		if page.Count != c.count || page.More || c.n.cost.Steps > 1000 {
+			t.Errorf("revision %d counts %d keys in %d steps, want %d", c.revision, page.Count, c.n.cost.Steps, c.count)
+		}
 	}
 }

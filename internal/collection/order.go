@@ -12,6 +12,9 @@ func boundOf(key []byte) string { return string(key[1:min(len(key), 1+maxBoundBy
 
 // whole returns a span with all elements, in their order if they have one.
 func (r *run) whole() span {
+	if r.head.Type == Namespace {
+		return allElements
+	}
 	space := byte(elementSpace)
 	if r.head.Type == SortedSet {
 		space = scoreSpace

@@ -1,6 +1,9 @@
 package mvcc
 
-import "bytes"
+import (
+	"bytes"
+	"sync"
+)
 
 // A chunk ends with the record that reaches one of these sizes.
 const (
@@ -11,18 +14,28 @@ const (
 // chunk is a copy of some consecutive records. A walk cannot look anything up, so it takes turns with
 // the lookups.
 type chunk struct {
-	data []byte
-	ends []int  // in data, of each key and each value
-	next []byte // the key that follows, or nil at the end of the span
+	data  []byte
+	ends  []int  // in data, of each key and each value
+	next  []byte // the key that follows, or nil at the end of the span
+	limit int    // the number of records in the next read
 }
+
+var chunks = sync.Pool{New: func() any { return new(chunk) }}
+
+// newChunk returns an empty chunk whose first read takes at most the expected number of records.
+func newChunk(expected int64) *chunk {
+	c := chunks.Get().(*chunk)
+	*c = chunk{data: c.data[:0], ends: c.ends[:0], limit: int(min(max(expected, 1), chunkRecords))}
+	return c
+}
+
+func (c *chunk) release() { chunks.Put(c) }
 
 // read replaces the content with the first records of a span of keys, without their space.
 func (c *chunk) read(records Records, space byte, span Span) {
-	to := []byte{space + 1}
-	if !span.Unbounded() {
-		to = keyIn(space, span.End)
-	}
-	c.readFrom(records, keyIn(space, span.Key), to, 1)
+	from, to := span.bounds(space)
+	c.readFrom(records, from, to, 1)
+	c.limit = chunkRecords // the caller has expected too few
 }
 
 // readFrom is read for the records in [from, to), whose keys have a common prefix of some length.
@@ -31,7 +44,7 @@ func (c *chunk) readFrom(records Records, from, to []byte, prefix int) {
 	c.ends = c.ends[:0]
 	c.next = nil
 	records.Walk(from, to, func(key, value []byte) bool {
-		if c.len() == chunkRecords || len(c.data) >= chunkBytes {
+		if c.len() == c.limit || len(c.data) >= chunkBytes {
 			c.next = bytes.Clone(key[prefix:])
 			return false
 		}
@@ -55,7 +68,7 @@ func (c *chunk) at(i int) (key, value []byte) {
 
 // covered returns the part of a span that the chunk has read.
 func (c *chunk) covered(span Span) Span {
-	if c.next != nil { // it follows many keys, so it is not the single zero byte
+	if c.next != nil { // it follows another key, so it is not the single zero byte
 		span.End = c.next
 	}
 	return span

@@ -24,9 +24,12 @@ func encode(v coded, sizeHint int) []byte {
 }
 
 // decode fills v, which then aliases b, and reports whether b was its whole encoding.
-func decode(b []byte, v coded) bool {
-	c := codec{buf: b, decodes: true}
-	v.code(&c)
+func decode(b []byte, v coded) bool { return new(codec).decode(b, v) }
+
+// decode is the function of that name, and reuses the codec.
+func (c *codec) decode(b []byte, v coded) bool {
+	*c = codec{buf: b, decodes: true}
+	v.code(c)
 	return !c.failed && len(c.buf) == 0
 }
 

@@ -16,7 +16,7 @@ var recordedRequests = map[string]Request{
 	},
 	"20100a0c":               &DuringImport{&Grant{ID: 5, TTL: 6}},
 	"22000202040608026b0276": &Import{0, []KeyValue{{[]byte("k"), []byte("v"), 1, 2, 3, 4}}},
-	"1c02040602":             &Create{Limits{1, 2, 3}, true},
+	"1c02040602":             &Create{Limits: Limits{1, 2, 3}, ForImport: true},
 }
 
 func TestNS1_RequestsKeepTheirEncoding(t *testing.T) {

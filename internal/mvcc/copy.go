@@ -3,13 +3,19 @@ package mvcc
 // This file rebuilds a namespace from the records and states of another, as restores and standbys do.
 
 // ValidRecord reports whether a namespace can have a record with this key.
-func ValidRecord(key []byte) bool { return len(key) > 0 && spaceLive <= key[0] && key[0] < spaceEnd }
+func ValidRecord(key []byte) bool {
+	return len(key) > 0 && (key[0] == spaceLive || spaceDeleted <= key[0] && key[0] < spaceEnd)
+}
 
 // CopyRecord sets or deletes one record.
 func CopyRecord(state *State, records Records, key, value []byte, deleted bool) {
 	s := store{State: state, records: records}
 	if chargedBytes(key, nil) > 0 {
 		s.erase(key)
+	}
+	if key[0] == spaceLive {
+		_, existed := records.Get(key)
+		s.recount(key, existed, !deleted)
 	}
 	if deleted {
 		records.Delete(key)
@@ -18,7 +24,7 @@ func CopyRecord(state *State, records Records, key, value []byte, deleted bool) 
 	}
 }
 
-// CopyState adopts the state of the original. Each copy purges by itself, so it keeps its own size and
+// CopyState adopts the state of the original. Each copy purges by itself, so it keeps its own counts and
 // its own progress.
 func (s *State) CopyState(original State) {
 	own := *s
@@ -27,6 +33,7 @@ func (s *State) CopyState(original State) {
 	}
 	*s = original
 	s.Bytes = own.Bytes
+	s.Keys = own.Keys
 	s.purge = own.purge
 	s.Compacted = own.Compacted
 	s.compact(original.Compacted)

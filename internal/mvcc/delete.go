@@ -34,7 +34,7 @@ func (r *Delete) run(s *store) (Response, error) {
 // apply deletes keys while more allows it, and returns the first that remains.
 func (r *Delete) apply(s *store, more func(bytes int) bool) (res Response, next []byte) {
 	// The revision is beyond all records, so that the walk does not see the keys that it has deleted.
-	s.each(r.Span, s.Revision+1, func(key []byte, v *version) bool {
+	s.each(r.Span, s.Revision+1, chunkRecords, func(key []byte, v *version) bool {
 		if v == nil {
 			return true
 		}

@@ -51,6 +51,7 @@ func (r *Events) run(s *store) (Response, error) {
 	}
 	p := s.newPage()
 	var positions []Position
+	var kv KeyValue
 	res.Position = Position{Revision: s.Revision + 1}
 	from := Position{max(r.From.Revision, 0), max(r.From.Index, 0)}
 	s.records.Walk(eventKey(from), eventKey(res.Position), func(key, record []byte) bool {
@@ -60,7 +61,7 @@ func (r *Events) run(s *store) (Response, error) {
 			return false
 		}
 		res.Count++
-		var kv KeyValue
+		kv = KeyValue{}
 		if s.parse(record, &kv) && r.Contains(kv.Key) {
 			p.bytes += kv.Size()
 			res.Events = append(res.Events, Event{KV: s.copyOf(kv)})

@@ -82,9 +82,9 @@ func (s *store) attached(id int64, from []byte) *chunk {
 	if uint64(id) == math.MaxUint64 {
 		end = []byte{spaceAttached + 1}
 	}
-	var keys chunk
+	keys := &chunk{limit: chunkRecords}
 	keys.readFrom(s.records, attachedKey(id, from), end, len(prefix))
-	return &keys
+	return keys
 }
 
 // deleteAttached deletes some keys of a lease, and returns the first that remains.

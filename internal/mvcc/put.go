@@ -76,7 +76,6 @@ func (s *store) record(kv *KeyValue, index int64, old *version) {
 		oldLease = old.lease
 		ended := version{Position: old.Position, created: old.created, number: old.number, lease: old.lease}
 		s.records.Set(replacedKey(kv.Key, at), encode(&ended, itemOverhead))
-		s.Keys--
 	}
 	if oldLease != 0 && oldLease != kv.Lease {
 		s.records.Delete(attachedKey(oldLease, kv.Key))
@@ -84,8 +83,10 @@ func (s *store) record(kv *KeyValue, index int64, old *version) {
 	if kv.Lease != 0 && kv.Lease != oldLease {
 		s.records.Set(attachedKey(kv.Lease, kv.Key), nil)
 	}
+	live := keyIn(spaceLive, kv.Key)
+	s.recount(live, old != nil, kv.Version != 0)
 	if kv.Version == 0 {
-		s.records.Delete(keyIn(spaceLive, kv.Key))
+		s.records.Delete(live)
 		s.records.Set(keyIn(spaceDeleted, kv.Key), encode(&at, positionBytes))
 		return
 	}
@@ -94,6 +95,5 @@ func (s *store) record(kv *KeyValue, index int64, old *version) {
 		v.inline = true
 		v.value = kv.Value
 	}
-	s.records.Set(keyIn(spaceLive, kv.Key), encode(&v, itemOverhead+len(v.value)))
-	s.Keys++
+	s.records.Set(live, encode(&v, itemOverhead+len(v.value)))
 }

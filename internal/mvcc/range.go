@@ -138,6 +138,8 @@ type Scan struct {
 	Counts bool
 	// KeysOnly leaves out the values, and as in etcd also the leases.
 	KeysOnly bool
+
+	walks bool // an earlier page has found that counting is cheaper without the index
 }
 
 func (*Scan) kind() kind { return kindScan }
@@ -145,7 +147,7 @@ func (*Scan) kind() kind { return kindScan }
 func (r *Scan) code(c *codec) {
 	r.Span.code(c)
 	c.ints(&r.Revision, &r.Limit)
-	c.flags(&r.Counts, &r.KeysOnly)
+	c.flags(&r.Counts, &r.KeysOnly, &r.walks)
 }
 
 // Effect implements Request.
@@ -157,6 +159,7 @@ func (r *Scan) Advance(p *Response) bool {
 		r.Revision = p.Revision
 	}
 	r.Key = p.Next
+	r.walks = r.walks || p.Count > int64(len(p.KVs))
 	r.Limit -= int64(len(p.KVs))
 	return p.More && (r.Limit > 0 || r.Counts)
 }
@@ -174,9 +177,16 @@ func (r *Scan) read(s *store, p page, paged bool) (Response, error) {
 	case revision < s.Compacted:
 		return res, ErrCompacted
 	}
-	passed := false
-	s.each(r.Span, revision, func(key []byte, v *version) bool {
+	passed, walks := false, r.walks || len(r.End) == 0
+	s.each(r.Span, revision, min(r.Limit, chunkRecords)+1, func(key []byte, v *version) bool {
 		wanted := int64(len(res.KVs)) < r.Limit
+		if !wanted && r.Counts && !walks {
+			if rest, counted := s.count(Span{key, r.End}, revision); counted {
+				res.Count += rest
+				return false
+			}
+			walks = true
+		}
 		if paged && passed && p.full() || v != nil && !wanted && !r.Counts {
 			res.More = true
 			res.Next = bytes.Clone(key)

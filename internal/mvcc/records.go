@@ -17,9 +17,11 @@ import (
 //
 // Listing and counting the present walks only the live space, whose records are small whatever the values
 // and the history are. A watch walks only the events.
+//
+// The spaces between the first two belong to the owner of the records, which keeps a rank index of the live ones.
 const (
-	spaceLive = iota + 1
-	spaceDeleted
+	spaceLive    = 0
+	spaceDeleted = iota + 2
 	spaceReplaced
 	spaceEvent
 	spaceLease
@@ -100,7 +102,7 @@ func after(key []byte) []byte { return append(bytes.Clone(key), 0) }
 
 // parse decodes a record into v, which then aliases it. A damaged record fails the request.
 func (s *store) parse(record []byte, v coded) bool {
-	if !decode(record, v) {
+	if !s.decoder.decode(record, v) {
 		s.records.Fail(ErrInconsistent)
 		return false
 	}

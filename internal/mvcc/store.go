@@ -13,6 +13,10 @@ type Records interface {
 	// Set and Delete keep the slices.
 	Set(key, value []byte)
 	Delete(key []byte)
+	// Recount notes that a live record is being added, with the delta 1, or deleted, with -1.
+	Recount(key []byte, delta int64)
+	// Count returns the number of live records in [from, to), without visiting them all.
+	Count(from, to []byte) int64
 	// Keep charges bytes of the response, and reports whether they may be held.
 	Keep(bytes int) bool
 	// Steps measures the work so far. Passing a small record is one step.
@@ -28,6 +32,9 @@ type store struct {
 	now     int64 // shard time in µs
 	// events counts those of the revision that is being written, which is the one after Revision.
 	events int64
+
+	decoder codec
+	kept    []byte // has room for the keys and values of the response
 }
 
 // Run carries out a request at a shard time in µs, and returns the outcome for DecodeResponse. A write
@@ -115,4 +122,5 @@ type noRecords struct{ Records }
 
 func (noRecords) Get([]byte) ([]byte, bool)                  { return nil, false }
 func (noRecords) Walk(_, _ []byte, _ func(_, _ []byte) bool) {}
+func (noRecords) Count(_, _ []byte) int64                    { return 0 }
 func (noRecords) Steps() int                                 { return 0 }

@@ -49,7 +49,7 @@ func (r *Compare) code(c *codec) {
 // holds treats a span without keys like one key whose numbers are 0, and which has no value.
 func (r *Compare) holds(s *store) bool {
 	holds, empty := true, true
-	s.each(r.Span, s.Revision, func(_ []byte, v *version) bool {
+	s.each(r.Span, s.Revision, chunkRecords, func(_ []byte, v *version) bool {
 		if v != nil {
 			empty = false
 			holds = r.holdsFor(s, v)

@@ -23,6 +23,14 @@ func (s *Span) code(c *codec) {
 // Unbounded reports whether the span has all keys from Key on.
 func (s Span) Unbounded() bool { return len(s.End) == 1 && s.End[0] == 0 }
 
+// bounds returns the records of a span with an End in one space.
+func (s Span) bounds(space byte) (from, to []byte) {
+	if s.Unbounded() {
+		return keyIn(space, s.Key), []byte{space + 1}
+	}
+	return keyIn(space, s.Key), keyIn(space, s.End)
+}
+
 // Contains reports whether a key is in the span.
 func (s Span) Contains(key []byte) bool {
 	if len(s.End) == 0 {
@@ -33,8 +41,8 @@ func (s Span) Contains(key []byte) bool {
 
 // each visits the keys of a span in order, until visit returns false. The version is nil for a key that
 // did not exist at the revision, so that the caller can bound the work. Both are valid during that call,
-// which may use the records.
-func (s *store) each(span Span, revision int64, visit func(key []byte, v *version) bool) {
+// which may use the records. The caller expects to visit at most so many keys.
+func (s *store) each(span Span, revision, expected int64, visit func(key []byte, v *version) bool) {
 	var v version
 	resolve := func(key, live []byte) bool {
 		if s.versionAt(key, live, revision, &v) {
@@ -47,7 +55,9 @@ func (s *store) each(span Span, revision int64, visit func(key []byte, v *versio
 		resolve(span.Key, bytes.Clone(live))
 		return
 	}
-	var live, deleted chunk
+	live, deleted := newChunk(expected), newChunk(expected)
+	defer live.release()
+	defer deleted.release()
 	for more := true; more; {
 		live.read(s.records, spaceLive, span)
 		next := live.next
@@ -57,7 +67,7 @@ func (s *store) each(span Span, revision int64, visit func(key []byte, v *versio
 				next = deleted.next
 			}
 		}
-		more = merge(&live, &deleted, next, resolve) && next != nil
+		more = merge(live, deleted, next, resolve) && next != nil
 		span.Key = next
 	}
 }
@@ -127,9 +137,19 @@ func (s *store) copyOf(kv KeyValue) KeyValue {
 	if !s.records.Keep(kv.Size()) {
 		return KeyValue{}
 	}
-	both := slices.Concat(kv.Key, kv.Value)
-	n := len(kv.Key)
-	kv.Key = both[:n:n]
-	kv.Value = both[n:]
+	if size := len(kv.Key) + len(kv.Value); size > cap(s.kept)-len(s.kept) {
+		s.kept = make([]byte, 0, max(size, min(4*cap(s.kept), maxKeptBlock)))
+	}
+	kv.Key = s.appendKept(kv.Key)
+	kv.Value = s.appendKept(kv.Value)
 	return kv
+}
+
+// maxKeptBlock bounds the blocks that the keys of a response share.
+const maxKeptBlock = 64 << 10
+
+func (s *store) appendKept(b []byte) []byte {
+	start := len(s.kept)
+	s.kept = append(s.kept, b...)
+	return slices.Clip(s.kept[start:])
 }

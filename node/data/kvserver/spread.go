@@ -6,6 +6,7 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
 )
 
@@ -28,8 +29,13 @@ const (
 
 // MaySpread reports whether an operation is a get that a follower can serve as the leader would.
 func MaySpread(op *kvv1.Operation) bool {
-	plain := isRead(op) && len(op.Value) == 0 && !op.WantLease && op.RenewsReservation == 0
+	plain := isRead(op) && (len(op.Value) == 0 || inNamespace(op.Key)) && !op.WantLease && op.RenewsReservation == 0
 	return plain && op.Level <= kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE && !op.AnyReplica
+}
+
+func inNamespace(key []byte) bool {
+	db, _ := database.Split(key)
+	return db == database.Namespaces
 }
 
 func spreadSpec(in requestBatch) replica.ReadSpec {

@@ -48,6 +48,8 @@ type Namespace struct {
 
 	// Serializable lets any replica answer a read from what it has applied.
 	Serializable bool
+	// Spread lets a follower on this node answer a linearizable read, after it has asked its leader.
+	Spread bool
 	// Memory, if set, is charged with the responses. Reads that it has no room for are refused.
 	Memory *clientmem.Account
 }
@@ -126,7 +128,7 @@ func (n Namespace) send(ctx context.Context, r mvcc.Request) (mvcc.Response, err
 			op.Level = kvv1.ReadLevel_READ_LEVEL_ANY
 		}
 	}
-	answer := n.client.executor.Do(access.Checked(ctx), []*kvv1.Operation{op}, executor.Mode{Memory: n.Memory})[0]
+	answer := n.client.executor.Do(access.Checked(ctx), []*kvv1.Operation{op}, executor.Mode{Memory: n.Memory, Spread: n.Spread})[0]
 	if answer.Error != nil {
 		return mvcc.Response{}, n.explain(wire.ErrorFromProto(answer.Error))
 	}

@@ -201,6 +201,9 @@ func TestNS4_AStaleDataDirectoryRaisesTheRevision(t *testing.T) {
 	})
 }
 
+// recordsOf1100Keys are their live records, their events, and one page of the rank index.
+const recordsOf1100Keys = 2*1100 + 1
+
 // storedRecords counts the records of all collections in the slot of the default namespace.
 func storedRecords(s *nodetest.Server) (records int) {
 	slot := shardmap.SlotOf([]byte(storedDefault))
@@ -231,7 +234,7 @@ func TestANamespaceIsPurgedAndReclaimedThroughChangesOfItsShard(t *testing.T) {
 		n.Want(want)
 		n.Must(&mvcc.Revoke{ID: 7}) // any write reminds the new leader of the purge
 		n.AwaitPurge()
-		if got := storedRecords(without[0]); got != 2*1100 {
+		if got := storedRecords(without[0]); got != recordsOf1100Keys {
 			t.Errorf("the purge has left %d records", got)
 		}
 
@@ -261,7 +264,7 @@ func TestAPurgeContinuesAfterARestartAndLeavesTheReplicasEqual(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		hashes := c.Hashes(t, 2, 1)
 		for _, s := range c.Servers {
-			if got := storedRecords(s); got != 2*1100 || hashes[s.Name].GetHash() != hashes["n1"].GetHash() {
+			if got := storedRecords(s); got != recordsOf1100Keys || hashes[s.Name].GetHash() != hashes["n1"].GetHash() {
 				t.Errorf("%s has %d records and the hash %x", s.Name, got, hashes[s.Name].GetHash())
 			}
 		}

@@ -37,6 +37,7 @@ func (Server) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeRespons
 	}
 	n := s.Namespace
 	n.Serializable = req.Serializable
+	n.Spread = true
 	res, err := n.Range(ctx, r)
 	if err != nil {
 		return nil, err
@@ -66,6 +67,7 @@ func (Server) RangeStream(req *pb.RangeRequest, stream pb.KV_RangeStreamServer) 
 	}
 	n := s.Namespace
 	n.Serializable = req.Serializable
+	n.Spread = true
 	n.Memory = nil // it holds one page at a time
 	var sent, count int64
 	return n.Scan(ctx, scan, func(page *mvcc.Response) error {
@@ -139,6 +141,7 @@ func (Server) Txn(ctx context.Context, req *pb.TxnRequest) (*pb.TxnResponse, err
 	n := s.Namespace
 	n.Serializable = !slices.ContainsFunc(req.Success, linearizable) && !slices.ContainsFunc(req.Failure, linearizable) &&
 		len(req.Success)+len(req.Failure) > 0
+	n.Spread = true
 	res, err := n.Do(ctx, r)
 	if err != nil {
 		return nil, err
