@@ -3,6 +3,7 @@ package namespaces
 import (
 	"context"
 	"errors"
+	"sync"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -29,6 +30,8 @@ type Client struct {
 	// turns let one step of a namespace be in flight. The steps of many waiting writers would otherwise
 	// share a log entry, and stall the shard. Namespaces may share a turn.
 	turns [64]chan struct{}
+	// revisions has an *atomic.Int64 for each name that has been used; see shown.
+	revisions sync.Map
 }
 
 // New returns a client.
@@ -112,7 +115,7 @@ func (n Namespace) finish(ctx context.Context) error {
 	}
 }
 
-func (n Namespace) send(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
+func (n Namespace) execute(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
 	if m := n.client.executor.Map(); m != nil {
 		if err := feature.Namespaces.Require(m.Level()); err != nil {
 			return mvcc.Response{}, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -59,6 +60,19 @@ func TestAPhysicalCompactionEndsTheEarlierRevisions(t *testing.T) {
 		must(c.Compact(t.Context(), &pb.CompactionRequest{Revision: c.put(t, "k", "new"), Physical: true}))
 		if _, err := c.all(t, old); !errors.Is(err, rpctypes.ErrGRPCCompacted) {
 			t.Errorf("a compacted revision is read with %v", err)
+		}
+	})
+}
+
+func TestASerializableReadSeesTheWritesOfItsEndpoint(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		c.LeadBy(t, 2, c.Servers[0])
+		follower := newCaller(t, c, 1)
+		follower.put(t, "k", "old")
+		c.Servers[1].SlowApply(50 * time.Millisecond)
+		written := follower.put(t, "k", "new")
+		if got := must(follower.Range(t.Context(), &pb.RangeRequest{Key: []byte("k"), Serializable: true})); got.Header.Revision != written {
+			t.Errorf("after revision %d, the endpoint shows %v", written, got)
 		}
 	})
 }
