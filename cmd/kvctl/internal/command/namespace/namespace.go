@@ -21,7 +21,7 @@ import (
 // Command returns kvctl namespace.
 func Command(env *cmdenv.Env) *cobra.Command {
 	parent := &cobra.Command{Use: "namespace", SuggestFor: []string{"namespaces", "ns", "etcd"}, Short: "Manage the stores that etcd clients use"}
-	return cmdline.Parent(parent, createCommand(env), listCommand(env), limitCommand(env), removeCommand(env))
+	return cmdline.Parent(parent, createCommand(env), listCommand(env), limitCommand(env), removeCommand(env), importCommand(env))
 }
 
 // writer leads to a node for a change that must not be sent twice.
