@@ -4,6 +4,7 @@
 #   docker compose up -d
 #   curl --retry 30 --retry-all-errors -X PUT -d world http://127.0.0.1:7601/v1/kv/hello
 #   redis-cli -p 7701 GET hello
+#   etcdctl --endpoints 127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203 put hello world
 #
 # The web console is at http://127.0.0.1:7601/ui/. The ports of n2 end in 2, and those of n3 in 3.
 
@@ -42,6 +43,7 @@ services:
       - 127.0.0.1:7701-7703:7701-7703 # Redis
       - 127.0.0.1:7801-7803:7801-7803 # Redis Cluster
       - 127.0.0.1:7901-7903:7901-7903 # Redis Sentinel
+      - 127.0.0.1:7201-7203:7201-7203 # etcd
       # An application that shares this network must publish its ports here too.
 
   # This forms the cluster unless it exists, and then stays for docker compose exec admin kvctl.
@@ -70,6 +72,8 @@ services:
       RINGFORT_NODE_ADVERTISE_REDIS: 127.0.0.1:7701
       RINGFORT_NODE_REDIS_CLUSTER_LISTEN: 0.0.0.0:7801
       RINGFORT_NODE_REDIS_SENTINEL_LISTEN: 0.0.0.0:7901
+      RINGFORT_NODE_ETCD_LISTEN: 0.0.0.0:7201
+      RINGFORT_NODE_ADVERTISE_ETCD: 127.0.0.1:7201
     volumes: ["n1:/data"]
 
   n2:
@@ -86,6 +90,8 @@ services:
       RINGFORT_NODE_ADVERTISE_REDIS: 127.0.0.1:7702
       RINGFORT_NODE_REDIS_CLUSTER_LISTEN: 0.0.0.0:7802
       RINGFORT_NODE_REDIS_SENTINEL_LISTEN: 0.0.0.0:7902
+      RINGFORT_NODE_ETCD_LISTEN: 0.0.0.0:7202
+      RINGFORT_NODE_ADVERTISE_ETCD: 127.0.0.1:7202
     volumes: ["n2:/data"]
 
   n3:
@@ -102,6 +108,8 @@ services:
       RINGFORT_NODE_ADVERTISE_REDIS: 127.0.0.1:7703
       RINGFORT_NODE_REDIS_CLUSTER_LISTEN: 0.0.0.0:7803
       RINGFORT_NODE_REDIS_SENTINEL_LISTEN: 0.0.0.0:7903
+      RINGFORT_NODE_ETCD_LISTEN: 0.0.0.0:7203
+      RINGFORT_NODE_ADVERTISE_ETCD: 127.0.0.1:7203
     volumes: ["n3:/data"]
 
 volumes:

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum a8b9e14ea1bdef26). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum da47017710d599cb). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.9.0. Then create certificates
@@ -14,7 +14,7 @@
 # If a running cluster's certificate lacks these names, issue it again and update the secret
 # ringfort-node before you apply this file. If it has more than three nodes, set replicas too.
 #
-# The HTTP API and the Redis ports are off. To enable them, remove the marker from the lines
+# The HTTP, Redis and etcd ports are off. To enable them, remove the marker from the lines
 # below that have one, or only from those of the ports that you need:
 #
 #   sed 's/#ports //' deploy/kubernetes.yaml | kubectl -n $NS apply -f -
@@ -51,6 +51,7 @@ spec:
     #ports - {name: redis, port: 7701}
     #ports - {name: redis-cluster, port: 7801}
     #ports - {name: redis-sentinel, port: 7901}
+    #ports - {name: etcd, port: 7201}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -117,6 +118,8 @@ spec:
             #ports - --redis-cluster-listen=0.0.0.0:7801
             #ports - --advertise-redis-cluster=$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7801
             #ports - --redis-sentinel-listen=0.0.0.0:7901
+            #ports - --etcd-listen=0.0.0.0:7201
+            #ports - --advertise-etcd=$(POD_NAME).ringfort.$(POD_NAMESPACE).svc:7201
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -133,6 +136,7 @@ spec:
             #ports - {name: redis, containerPort: 7701}
             #ports - {name: redis-cluster, containerPort: 7801}
             #ports - {name: redis-sentinel, containerPort: 7901}
+            #ports - {name: etcd, containerPort: 7201}
           # Liveness is not probed until this succeeds, so it must not wait for other nodes.
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: HTTPS}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}
           # The pod is not ready until its replicas have caught up, so a rolling update and the

@@ -10,7 +10,7 @@ gossip-listen: 127.0.0.1:7501
 # certs: /etc/ringfort/certs   # chown -R ringfort: /etc/ringfort/certs
 # join: [10.0.0.1:7401, 10.0.0.2:7401]
 # zone: rack-1   # set it on all nodes or on none
-# The HTTP API and the Redis ports are off unless they have an address. They use TLS if the node does.
+# The HTTP, Redis and etcd ports are off unless they have an address. They use TLS if the node does.
 # http-listen: 127.0.0.1:7601
 # http-allowed-hosts: [kv.example.com]   # names that clients use, other than this node's own
 # http-allowed-origins: [https://app.example.com]   # web pages that may use the HTTP API
@@ -18,6 +18,8 @@ gossip-listen: 127.0.0.1:7501
 # redis-cluster-listen: 127.0.0.1:7801   # enable it on all nodes or on none
 # advertise-redis-cluster: kv1.example.com:7801   # only if clients reach it at another address
 # redis-sentinel-listen: 127.0.0.1:7901   # for Sentinel clients that cannot use redis-listen
+# etcd-listen: 127.0.0.1:7201
+# advertise-etcd: kv1.example.com:7201   # only if clients reach it at another address
 log-format: json
 max-client-memory: 512MiB
 # cache-size: 1GiB   # default: one sixteenth of the available memory, at least 128MiB

@@ -40,6 +40,7 @@ func (c composed) wantOnEveryPort(node, want string) {
 	redis.awaitOutput(want, "-p", "770"+node, "GET", "hello")
 	redis.awaitOutput(want, "-c", "-p", "780"+node, "GET", "hello")
 	redis.awaitOutput("127.0.0.1\n770", "-p", "790"+node, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+	curl.awaitOutput("etcdserver", "http://127.0.0.1:720"+node+"/version")
 }
 
 // The steps are those of the manual. No kvctl runs outside the containers.

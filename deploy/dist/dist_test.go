@@ -315,7 +315,8 @@ func TestTheManifestsAreGood(t *testing.T) {
 	}
 	t.Run("default", func(t *testing.T) { checkManifests(t, raw) })
 	t.Run("with the HTTP and Redis ports", func(t *testing.T) {
-		checkManifests(t, bytes.ReplaceAll(raw, []byte("#ports "), nil), "--advertise-redis-cluster=ringfort-0.ringfort.storage.svc:7801")
+		checkManifests(t, bytes.ReplaceAll(raw, []byte("#ports "), nil), "--advertise-redis-cluster=ringfort-0.ringfort.storage.svc:7801",
+			"--advertise-etcd=ringfort-0.ringfort.storage.svc:7201")
 	})
 }
 

@@ -63,8 +63,10 @@ redisCluster:
   enabled: false # port 7801
 redisSentinel:
   enabled: false # port 7901; needs redis.enabled
+etcd:
+  enabled: false # port 7201
 
-# A Service, NAME-client, that balances HTTP and plain Redis connections over the ready pods.
+# A Service, NAME-client, that balances HTTP, plain Redis and etcd connections over the ready pods.
 # A pod that is cut off from the cluster is not ready.
 clientService:
   enabled: false

@@ -22,7 +22,7 @@ const (
 	portsMarker  = "#ports "
 	rootMarker   = "#root "
 	rootInPods   = "--set=tls.rootInPods=true"
-	allPorts     = "--set=http.enabled=true,redis.enabled=true,redisCluster.enabled=true,redisSentinel.enabled=true"
+	allPorts     = "--set=http.enabled=true,redis.enabled=true,redisCluster.enabled=true,redisSentinel.enabled=true,etcd.enabled=true"
 )
 
 const manifestHeader = `#
@@ -40,7 +40,7 @@ const manifestHeader = `#
 # If a running cluster's certificate lacks these names, issue it again and update the secret
 # ringfort-node before you apply this file. If it has more than three nodes, set replicas too.
 #
-# The HTTP API and the Redis ports are off. To enable them, remove the marker from the lines
+# The HTTP, Redis and etcd ports are off. To enable them, remove the marker from the lines
 # below that have one, or only from those of the ports that you need:
 #
 #   sed 's/#ports //' deploy/kubernetes.yaml | kubectl -n $NS apply -f -

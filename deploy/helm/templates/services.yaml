@@ -24,6 +24,9 @@ spec:
     {{- if (.Values.redisSentinel).enabled }}
     - {name: redis-sentinel, port: 7901}
     {{- end }}
+    {{- if (.Values.etcd).enabled }}
+    - {name: etcd, port: 7201}
+    {{- end }}
 {{- if .Values.clientService.enabled }}
 ---
 apiVersion: v1
@@ -43,5 +46,8 @@ spec:
     {{- end }}
     {{- if .Values.redis.enabled }}
     - {name: redis, port: 7701, targetPort: redis}
+    {{- end }}
+    {{- if (.Values.etcd).enabled }}
+    - {name: etcd, port: 7201, targetPort: etcd}
     {{- end }}
 {{- end }}

@@ -90,6 +90,10 @@ spec:
             {{- if not .Values.redis.enabled }}{{ fail "redisSentinel.enabled needs redis.enabled, since clients are sent to that port" }}{{ end }}
             - --redis-sentinel-listen=0.0.0.0:7901
             {{- end }}
+            {{- if (.Values.etcd).enabled }}
+            - --etcd-listen=0.0.0.0:7201
+            - --advertise-etcd={{ $host }}:7201
+            {{- end }}
             {{- $switches := list "redis-parallel-pipelines" "insecure" "certs-optional" "audit-keys" "allow-stale-data" "fault-injection" }}
             {{- range $flag, $value := .Values.config }}
             {{- /* YAML reads on and off as booleans, and only toJson prints large numbers in full. */}}
@@ -133,6 +137,9 @@ spec:
             {{- end }}
             {{- if (.Values.redisSentinel).enabled }}
             - {name: redis-sentinel, containerPort: 7901}
+            {{- end }}
+            {{- if (.Values.etcd).enabled }}
+            - {name: etcd, containerPort: 7201}
             {{- end }}
           # Liveness is not probed until this succeeds, so it must not wait for other nodes.
           startupProbe: {httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 150}

@@ -12,8 +12,8 @@
 {{- fail "Kubernetes before 1.35 does not label pods with their zones by default: set zones.podLabel as docs/operate/kubernetes.md describes" }}
 {{- end }}
 
-{{- if and .Values.clientService.enabled (not (or .Values.http.enabled .Values.redis.enabled)) }}
-{{- fail "clientService has no port to serve: set http.enabled or redis.enabled" }}
+{{- if and .Values.clientService.enabled (not (or .Values.http.enabled .Values.redis.enabled (.Values.etcd).enabled)) }}
+{{- fail "clientService has no port to serve: set http.enabled, redis.enabled or etcd.enabled" }}
 {{- end }}
 
 {{- if and .Values.backup.to (not .Values.hooks.enabled) }}
