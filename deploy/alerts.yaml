@@ -221,6 +221,23 @@ groups:
           description: Delete keys, or raise the limit with kvctl quota set.
           runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#quota_exceeded
 
+      - alert: RingfortNamespaceNearlyFull
+        expr: max by (job, etcd_namespace) (ringfort_namespace_used_bytes / (ringfort_namespace_quota_bytes > 0)) >= 0.9 < 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The etcd namespace {{ $labels.etcd_namespace }} uses {{ $value | humanizePercentage }} of its quota."
+          description: Compact old revisions, or change the quota or the retention with kvctl namespace limit before puts are refused.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#quota_nearly_full
+
+      - alert: RingfortNamespaceFull
+        expr: max by (job, etcd_namespace) (max_over_time(ringfort_namespace_used_bytes[2m]) / (last_over_time(ringfort_namespace_quota_bytes[2m]) > 0)) >= 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Puts in the etcd namespace {{ $labels.etcd_namespace }} are refused by its quota."
+          description: Compact old revisions, or change the quota or the retention with kvctl namespace limit.
+          runbook_url: https://github.com/ringfort/ringfort/blob/main/docs/troubleshooting.md#quota_exceeded
+
       - alert: RingfortLeaseHolderDelaysWrites
         expr: increase(ringfort_lease_revocations_overdue_total[5m]) > 0
         for: 10m

@@ -470,6 +470,46 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortNamespaceNearlyFull fires when a namespace stays near its quota
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_namespace_used_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '93x60'}
+      - {series: 'ringfort_namespace_quota_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '100x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortNamespaceNearlyFull",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortNamespaceNearlyFull is quiet when a compaction soon frees space
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_namespace_used_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '60x20 95x2 60x37'}
+      - {series: 'ringfort_namespace_quota_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '100x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortNamespaceNearlyFull",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: RingfortNamespaceFull fires when puts are refused
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_namespace_used_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '100x60'}
+      - {series: 'ringfort_namespace_quota_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '100x60'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RingfortNamespaceFull",alertstate="firing"})
+        eval_time: 1h
+        exp_samples: [{value: 1}]
+
+  - name: RingfortNamespaceFull is quiet without a quota
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_namespace_used_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '500x60'}
+      - {series: 'ringfort_namespace_quota_bytes{job="ringfort",instance="n1",etcd_namespace="a"}', values: '0x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortNamespaceFull",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortLeaseHolderDelaysWrites fires when a client keeps answering late
     interval: 1m
     input_series:

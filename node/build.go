@@ -234,6 +234,7 @@ func (n *Node) buildQuotas(s *services) error {
 	if err != nil {
 		return err
 	}
+	s.census = n.Store().NewCensus()
 	s.quotas = quotas.New(quotas.Options{
 		Self: n.self.ID, Map: n.maps.Map, NextMap: n.maps.Changed, Alive: n.alive, Meter: n.Store().NewUsageMeter(seed),
 		Enforce: n.kv.SetFullQuotas, Controller: n.controller, Logger: n.log,
@@ -257,8 +258,8 @@ func (n *Node) buildStandby(s *services) {
 // buildStatus comes last, because the status describes all other components.
 func (n *Node) buildStatus(s *services, mux *portmux.Mux, start startFacts) {
 	s.admin.Reporter = status.NewReporter(status.Sources{
-		SharedRestore: s.restoreSteps.Status,
-		Self:          n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory, CPUQuota: n.deps.cpuQuota,
+		SharedRestore: s.restoreSteps.Status, Namespaces: s.census.Namespaces,
+		Self: n.self, Config: &n.cfg, Version: n.deps.Version, NewestLevel: n.deps.NewestLevel, Memory: n.deps.Memory, CPUQuota: n.deps.cpuQuota,
 		AdminAddress: start.adminAddr, StartedAt: start.at, Restarted: start.restarted,
 		Dir: n.dir, Settings: n.settings, Maps: n.maps, Agent: n.agent, Replicas: n.local, Store: n.Store(), KV: n.kv,
 		Gate: n.gate, Guard: n.guard, Security: n.security, Network: n.network, Mux: mux, Ports: n.ports,

@@ -46,6 +46,7 @@ func (n *Node) startLoops(ctx context.Context, s *services) {
 		n.replicas.RequestDiscards,
 		func(ctx context.Context) { n.settings.Run(ctx, n.maps.Changed) },
 		s.quotas.Run,
+		s.census.Run,
 		n.backups.Run,
 		s.deleter.Run,
 		s.standby.Run,

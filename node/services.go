@@ -29,6 +29,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports"
 	"github.com/ringfort/ringfort/node/status"
 	"github.com/ringfort/ringfort/raftstore/transport"
+	"github.com/ringfort/ringfort/raftstore/views/census"
 )
 
 // services are the handlers of the node's gRPC services. They are complete before anything is served.
@@ -39,6 +40,7 @@ type services struct {
 	settings     settings.Service
 	quotas       *quotas.Service
 	namespaces   adminv1.NamespacesServer
+	census       *census.Census
 	resharding   control.Resharding
 	restores     cuts.RestoreService
 	restoreSteps *restoresteps.Service

@@ -12,7 +12,7 @@ func (s *Report) findProblems() []Problem {
 	return slices.Concat(
 		s.nodeProblems(), s.linkProblems(), s.slowLinkProblems(), s.gossipProblems(), s.slowElections(), s.unserved(s.away()), s.unseededShards(), s.lostShards(), s.clusterProblems(), s.underReplicated(),
 		s.stuckLocks(), s.replicaProblems(), s.lagProblems(), s.minorityView(), s.singleCopy(), s.zoneRisks(), s.differentSettings(),
-		s.setAsideProblems(), s.backupProblems(), s.standbyProblems(), s.quotaProblems(),
+		s.setAsideProblems(), s.backupProblems(), s.standbyProblems(), s.quotaProblems(), s.namespaceProblems(),
 	)
 }
 

@@ -182,7 +182,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 		outside, _, _ := net.SplitHostPort(p.o.Listeners.httpAddress)
 		p.console = console.New(console.Options{
 			Admin: adminv1.NewAdminClient(admin), Settings: adminv1.NewSettingsClient(admin), Clients: adminv1.NewClientsClient(admin),
-			Quotas: adminv1.NewQuotasClient(admin), Maintenance: adminv1.NewMaintenanceClient(admin),
+			Quotas: adminv1.NewQuotasClient(admin), Maintenance: adminv1.NewMaintenanceClient(admin), Namespaces: adminv1.NewNamespacesClient(admin),
 			Gate: p.o.Gate, Executor: p.executor, ShardTime: p.shardClock.Now, Node: p.o.Self.Name, Reports: p.reports,
 		})
 		p.http = httpapi.Start(httpapi.Options{

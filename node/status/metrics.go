@@ -23,6 +23,7 @@ func (rep *Reporter) facts() metrics.NodeFacts {
 			Database: u.Database.String(), Prefix: u.Prefix, Limit: u.Limit, Used: u.Bytes, Incomplete: u.Incomplete, Exceeded: u.Refusing,
 		})
 	}
+	f.Namespaces = namespaceFacts(rep.o.Namespaces())
 	f.Links = rep.linkFacts(m)
 	f.PubSub = rep.o.Ports.PubSub()
 	if f.CertExpires = math.NaN(); rep.o.Security != nil {

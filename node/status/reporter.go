@@ -38,6 +38,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/raftstore/txn/locks"
+	"github.com/ringfort/ringfort/raftstore/views/census"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -75,6 +76,7 @@ type Sources struct {
 	SharedRestore func() *adminv1.SharedRestore
 	DeleteJobs    func() []*adminv1.DeleteJob
 	Quotas        *quotas.Service
+	Namespaces    func() []census.Namespace
 	Verifications *verification.Results
 	BusyCores     func() float64
 	Pace          *slownode.Meter
@@ -128,7 +130,7 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 	resp.ClockOffsetUs = rep.clockCheck.Offset().Microseconds()
 	resp.Backups, resp.DeleteJobs, resp.Standby = rep.o.Backups.Status(), rep.o.DeleteJobs(), rep.o.Standby()
 	resp.SharedRestore = rep.o.SharedRestore()
-	resp.Quotas = rep.o.Quotas.Summary()
+	resp.Quotas = rep.quotaSummary()
 	resp.Reshard = rep.o.Controller.RunningReshard()
 	if rep.o.Security != nil {
 		resp.Certificate = rep.certificate()

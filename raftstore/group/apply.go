@@ -266,6 +266,10 @@ func (g *Group) tell(e *batchEffects) {
 	case e.merge && g.machine.Lineage().Merge.Step == state.MergeCommit:
 		g.unite()
 	}
+	g.census.Applied(e.changed)
+	if e.split || e.merge || e.discard != nil || e.restoreSwitch {
+		g.census.Replaced()
+	}
 	v := g.applied.Current()
 	g.env.Host.Verify(g, v.Index, e.marks)
 	g.tellLease(e)

@@ -22,6 +22,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/storage/diskhealth"
 	"github.com/ringfort/ringfort/raftstore/storage/logstore"
+	"github.com/ringfort/ringfort/raftstore/views/census"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -40,6 +41,7 @@ type Group struct {
 
 	ephemeral *ephemeral.Table
 	cleanup   *cleanup.Replica
+	census    census.Notes
 	admission *admission.Replica
 	health    *diskhealth.Replica
 	served    load.Sampler
@@ -127,6 +129,9 @@ func (g *Group) WriteMiddle() shardmap.Slot {
 	}
 	return g.written.Middle(g.Record().Arc)
 }
+
+// CensusNotes returns where the replica may have new etcd namespaces.
+func (g *Group) CensusNotes() *census.Notes { return &g.census }
 
 // EphemeralMiddle is like LoadMiddle, but counts the shard's ephemeral keys.
 func (g *Group) EphemeralMiddle() shardmap.Slot { return g.ephemeral.Middle() }

@@ -150,6 +150,7 @@ func (g *Group) reload(d snapshot.Descriptor) error {
 	g.applied.Rows().Reset(g.appliedIndex())
 	g.Locks().Replace(machine, g.publish)
 	g.loadEphemeral()
+	g.census.Replaced()
 	g.cleanup.Replaced()
 	// L6: entries of ours may be among what the snapshot jumped over.
 	g.writes.Proposals().Abandon()

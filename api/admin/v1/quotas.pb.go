@@ -431,15 +431,18 @@ func (x *RemoveQuotaResponse) GetPreviousLimitBytes() uint64 {
 	return 0
 }
 
-// QuotaSummary counts the quotas that need attention. It names none, because the permission to view
+// QuotaSummary counts the quotas that need attention. It names no prefix, because the permission to view
 // the cluster does not include the names of keys.
 type QuotaSummary struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Exceeded uint32                 `protobuf:"varint,1,opt,name=exceeded,proto3" json:"exceeded,omitempty"`
 	// Those that are used to 90 % or more, but not exceeded.
-	NearlyFull    uint32 `protobuf:"varint,2,opt,name=nearly_full,json=nearlyFull,proto3" json:"nearly_full,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NearlyFull uint32 `protobuf:"varint,2,opt,name=nearly_full,json=nearlyFull,proto3" json:"nearly_full,omitempty"`
+	// The first 16 etcd namespaces in each of these states. A node names only those that it leads.
+	FullNamespaces       []string `protobuf:"bytes,3,rep,name=full_namespaces,json=fullNamespaces,proto3" json:"full_namespaces,omitempty"`
+	NearlyFullNamespaces []string `protobuf:"bytes,4,rep,name=nearly_full_namespaces,json=nearlyFullNamespaces,proto3" json:"nearly_full_namespaces,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *QuotaSummary) Reset() {
@@ -486,6 +489,20 @@ func (x *QuotaSummary) GetNearlyFull() uint32 {
 	return 0
 }
 
+func (x *QuotaSummary) GetFullNamespaces() []string {
+	if x != nil {
+		return x.FullNamespaces
+	}
+	return nil
+}
+
+func (x *QuotaSummary) GetNearlyFullNamespaces() []string {
+	if x != nil {
+		return x.NearlyFullNamespaces
+	}
+	return nil
+}
+
 var File_admin_v1_quotas_proto protoreflect.FileDescriptor
 
 const file_admin_v1_quotas_proto_rawDesc = "" +
@@ -517,11 +534,13 @@ const file_admin_v1_quotas_proto_rawDesc = "" +
 	"\bdatabase\x18\x01 \x01(\rR\bdatabase\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\"G\n" +
 	"\x13RemoveQuotaResponse\x120\n" +
-	"\x14previous_limit_bytes\x18\x01 \x01(\x04R\x12previousLimitBytes\"K\n" +
+	"\x14previous_limit_bytes\x18\x01 \x01(\x04R\x12previousLimitBytes\"\xaa\x01\n" +
 	"\fQuotaSummary\x12\x1a\n" +
 	"\bexceeded\x18\x01 \x01(\rR\bexceeded\x12\x1f\n" +
 	"\vnearly_full\x18\x02 \x01(\rR\n" +
-	"nearlyFull2\xe0\x01\n" +
+	"nearlyFull\x12'\n" +
+	"\x0ffull_namespaces\x18\x03 \x03(\tR\x0efullNamespaces\x124\n" +
+	"\x16nearly_full_namespaces\x18\x04 \x03(\tR\x14nearlyFullNamespaces2\xe0\x01\n" +
 	"\x06Quotas\x12G\n" +
 	"\n" +
 	"ListQuotas\x12\x1b.admin.v1.ListQuotasRequest\x1a\x1c.admin.v1.ListQuotasResponse\x12A\n" +

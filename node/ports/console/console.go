@@ -22,9 +22,10 @@ type Options struct {
 	// Admin calls the admin service as the user of the context, with the audit log of gRPC. It finds
 	// the leader of the system shard for the calls that need it.
 	Admin adminv1.AdminClient
-	// Settings, Quotas, Clients and Maintenance work like Admin.
+	// Settings, Quotas, Namespaces, Clients and Maintenance work like Admin.
 	Maintenance adminv1.MaintenanceClient
 	Quotas      adminv1.QuotasClient
+	Namespaces  adminv1.NamespacesClient
 	Settings    adminv1.SettingsClient
 	Clients     adminv1.ClientsClient
 	Executor    *executor.Executor
@@ -83,6 +84,7 @@ var routes = []route{
 	{"GET /ui/events", "Events", access.View, eventsPage},
 	{"GET /ui/clients", "Clients", access.OfMethod(adminv1.Clients_ListClients_FullMethodName), clientsPage},
 	{"GET /ui/quotas", "Quotas", access.OfMethod(adminv1.Quotas_ListQuotas_FullMethodName), quotasPage},
+	{"GET /ui/namespaces", "Namespaces", access.OfMethod(adminv1.Namespaces_ListNamespaces_FullMethodName), namespacesPage},
 	{"GET /ui/backups", "Backups", access.OfMethod(adminv1.Admin_ClusterStatus_FullMethodName), backupsPage},
 	{"GET /ui/settings", "Settings", access.OfMethod(adminv1.Settings_ListSettings_FullMethodName), settingsPage},
 	{"GET /ui/data", "Data", access.Keys, dataPage},

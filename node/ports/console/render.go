@@ -55,7 +55,7 @@ func (f frame) Navigation() (links []link) {
 	if f.KeysOnly {
 		return []link{{"Data", "/ui/data", f.Section == "Data"}}
 	}
-	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Clients", "Quotas", "Events", "Data", "Backups", "Settings", "Actions"} {
+	for _, section := range []string{"Overview", "Nodes", "Shards", "Traffic", "Clients", "Quotas", "Namespaces", "Events", "Data", "Backups", "Settings", "Actions"} {
 		if section == "Quotas" && !f.MayGrant {
 			continue
 		}

@@ -9,9 +9,9 @@ import (
 )
 
 // namingLabels have values that only users with a permission may see.
-var namingLabels = []string{"prefix", "user"}
+var namingLabels = []string{"prefix", "user", "etcd_namespace"}
 
-// Anonymous replaces the prefixes of quotas and the names of users with numbers. Leaving out their
+// Anonymous replaces the prefixes of quotas and the names of users and namespaces with numbers. Leaving out their
 // series instead would silence the alerts on them.
 func Anonymous(from prometheus.Gatherer) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {

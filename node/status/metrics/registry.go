@@ -57,6 +57,8 @@ type NodeFacts struct {
 	PubSub PubSub
 	Users  []userlimit.Totals
 	Quotas []Quota
+
+	Namespaces []Namespace
 }
 
 // Registry holds all metrics of one node, of the process and of the Go runtime.
@@ -85,6 +87,7 @@ func newCatalog(from Sources) *catalog {
 	addPubSub(b, from)
 	addUsers(b, from)
 	addQuotas(b, from)
+	addNamespaces(b, from)
 	addScans(b, from)
 	addWatches(b, from)
 	addLeases(b, from)

@@ -33,6 +33,7 @@ var matrix = []row{
 	{"GET /ui/events", "/ui/events", viewers},
 	{"GET /ui/clients", "/ui/clients", viewers},
 	{"GET /ui/quotas", "/ui/quotas", ""},
+	{"GET /ui/namespaces", "/ui/namespaces", viewers},
 	{"GET /ui/backups", "/ui/backups", viewers},
 	{"GET /ui/settings", "/ui/settings", viewers},
 	{"GET /ui/", missingPage, allUsers},

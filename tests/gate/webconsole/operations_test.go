@@ -42,6 +42,17 @@ func TestQuotasAreShownOnlyToWhoMayGrant(t *testing.T) {
 	})
 }
 
+func TestNamespacesAreShownToViewers(t *testing.T) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		viewer := c.withToken("viewer", 0)
+		viewer.open("/ui/namespaces").wantText("#namespaces", "No namespace")
+		limits := &adminv1.NamespaceLimits{MaxBytes: new(int64(2048)), RetainRevisions: new(int64(7))}
+		_, err := adminv1.NewNamespacesClient(c.Conn(0)).CreateNamespace(t.Context(), &adminv1.CreateNamespaceRequest{Name: "patroni", Limits: limits})
+		must(t, err)
+		viewer.open("/ui/namespaces").wantText("#namespaces", "patroni", "0 B of 2.0 KiB", "7 revisions", "ready")
+	})
+}
+
 func TestClientsShowLimitsAndRefusalsOnOtherNodes(t *testing.T) {
 	withSecureCluster(t, nodetest.Options{}, func(t *testing.T, c cluster) {
 		for _, user := range c.Access.Users {

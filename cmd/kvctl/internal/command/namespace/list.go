@@ -3,12 +3,12 @@ package namespace
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -59,7 +59,7 @@ func printList(out *output.Printer, resp *adminv1.ListNamespacesResponse) error 
 	var rows []string
 	for _, n := range resp.GetNamespaces() {
 		objects = append(objects, namespaceJSON(n))
-		rows = append(rows, output.Fields(n.GetName(), stateText(n), n.GetRevision(), n.GetKeys(), n.GetLeases(),
+		rows = append(rows, output.Fields(n.GetName(), health.NamespaceState(n), n.GetRevision(), n.GetKeys(), n.GetLeases(),
 			humanize.IBytes(uint64(n.GetBytes())), quotaText(n.GetLimits()), retentionText(n.GetLimits()), n.GetShard()))
 	}
 	switch {
@@ -73,14 +73,10 @@ func printList(out *output.Printer, resp *adminv1.ListNamespacesResponse) error 
 	return nil
 }
 
-func stateText(n *adminv1.Namespace) string {
-	return strings.ToLower(strings.TrimPrefix(n.GetState().String(), "NAMESPACE_STATE_"))
-}
-
 func namespaceJSON(n *adminv1.Namespace) output.Object {
 	limits := n.GetLimits()
 	return output.Object{
-		{"name", n.GetName()}, {"state", stateText(n)}, {"revision", n.GetRevision()}, {"compact_revision", n.GetCompactRevision()},
+		{"name", n.GetName()}, {"state", health.NamespaceState(n)}, {"revision", n.GetRevision()}, {"compact_revision", n.GetCompactRevision()},
 		{"keys", n.GetKeys()}, {"leases", n.GetLeases()}, {"bytes", n.GetBytes()}, {"quota_bytes", limits.GetMaxBytes()},
 		{"retain_revisions", limits.GetRetainRevisions()}, {"retain_seconds", retainFor(limits).Seconds()},
 		{"slot", n.GetSlot()}, {"shard", n.GetShard()},
