@@ -146,3 +146,25 @@ func (c *Supervised) Eventually(what string, within time.Duration, is func() boo
 	c.T.Helper()
 	Eventually(c.T, what, within, is)
 }
+
+// KillEach kills one node after the other, so that it meets each leader and each connection of a client. It
+// calls without while the node is dead, and then waits until the cluster is whole again.
+func (c *Supervised) KillEach(without func(dead *Node)) {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		n.Kill()
+		n.Wait()
+		without(n)
+		n.Start()
+		c.Eventually(n.Name+" is back", stepTimeout, c.Healthy)
+	}
+}
+
+// EtcdAddresses are those of the nodes' etcd ports, each after a prefix such as "http://".
+func (c *Supervised) EtcdAddresses(prefix string) string {
+	var all []string
+	for _, n := range c.Nodes {
+		all = append(all, prefix+n.Etcd)
+	}
+	return strings.Join(all, ",")
+}

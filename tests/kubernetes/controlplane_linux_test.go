@@ -35,8 +35,10 @@ type object = map[string]any
 // unverified accepts any certificate, as the kubelet does for probes.
 var unverified = &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 
-// controlPlane is etcd, the API server, the controller manager and the scheduler.
+// controlPlane is the API server, the controller manager and the scheduler.
 type controlPlane struct {
+	storage *harness.Supervised // takes the place of etcd
+
 	t     *testing.T
 	dir   string
 	token string
@@ -57,8 +59,9 @@ contexts: [{name: test, context: {cluster: test, user: test}}]
 clusters: [{name: test, cluster: {server: %q, insecure-skip-tls-verify: true}}]
 users: [{name: test, user: {token: %q}}]`, apiServer, c.token))
 
-	c.serve("etcd", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379")
-	c.serve("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1", "--advertise-address="+gateway,
+	c.storage = harness.Supervise(t, harness.Config{Dir: t.TempDir(), FirstPort: 24301, Nodes: 3, Etcd: true})
+	c.serve("kube-apiserver", "--etcd-servers="+c.storage.EtcdAddresses("http://"), "--etcd-compaction-interval=20s",
+		"--bind-address=127.0.0.1", "--advertise-address="+gateway,
 		"--cert-dir=.", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16",
 		"--service-account-issuer="+apiServer, "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
 		"--disable-admission-plugins=TaintNodesByCondition,ServiceAccount", "--feature-gates=PodTopologyLabelsAdmission=true")

@@ -5,5 +5,7 @@
 // network namespace and root directory, and report the results of its probes. They need root, and
 // create network, mount and PID namespaces for themselves, so that nothing reaches or outlives them.
 //
+// The API server stores its objects in an etcd namespace, on three nodes outside the chart.
+//
 // A plain go test only checks that the manifest is up to date, which needs no other program.
 package kubernetes

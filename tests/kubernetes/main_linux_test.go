@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 }
 
 func runInNamespaces() error {
-	for _, program := range strings.Fields("helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler weed ip unshare chroot") {
+	for _, program := range strings.Fields("helm kubectl kube-apiserver kube-controller-manager kube-scheduler weed ip unshare chroot") {
 		if _, err := exec.LookPath(program); err != nil {
 			return fmt.Errorf("%w; docs/operate/kubernetes.md lists the packages to install", err)
 		}
