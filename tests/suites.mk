@@ -281,6 +281,27 @@ lint-redis-apps: ## check the programs that run the applications
 	tests/redis/install.sh lint-apps
 	cd tests/redis/apps/programs && node_modules/.bin/tsc && mypy *.py && ruby -wc sidekiq_app.rb && printf '%s\n' *.php | xargs -n 1 php -l
 
+##@ etcd
+
+ETCDTEST = PATH="$(CURDIR)/bin:$$PATH" $(GO) test -count=1 -v -timeout 60m ./tests/etcd -etcd.run
+
+.PHONY: etcd-diff
+etcd-diff: bin/etcd ## compare random requests with etcd, and check the digests that the gate uses (N=100000 SEED=drawn RECORD=1)
+	$(ETCDTEST) -run TestDiff $(N:%=-etcd.requests %) $(SEED:%=-etcd.seed %) $(if $(RECORD),-etcd.record)
+
+.PHONY: etcd-etcdctl
+etcd-etcdctl: bin/etcdctl ## run the commands of etcdctl, and its watches, locks and elections through kills
+	$(ETCDTEST) -run TestEtcdctl
+
+.PHONY: etcd-nodejs
+etcd-nodejs: ## type-check a program with the npm package etcd3, and run it through kills
+	cd tests/etcd/nodejs && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci; } && node_modules/.bin/tsc
+	$(ETCDTEST) -run TestNodeJS
+
+.PHONY: etcd-patroni
+etcd-patroni: linux-only ## run Patroni through kills and a failover; needs Debian's patroni, python3-etcd and postgresql
+	$(ETCDTEST) -run TestPatroni
+
 ##@ The web console and the examples
 
 .PHONY: test-console
