@@ -1,14 +1,15 @@
 package group
 
 import (
-	"github.com/ringfort/ringfort/raftstore/history/changes"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Observer follows a replica from within its apply loop, so it misses nothing and must not block. It learns
 // of a batch after its commit, and before its writes are acknowledged or a linearizable read shows them.
 type Observer interface {
-	Changed([]changes.Entry)
+	// Changed has the changes of one entry, which are shared and read-only.
+	Changed([]state.Change)
 	// Resharded follows a split or a step of a merge.
 	Resharded(shardmap.Arc)
 }
@@ -21,7 +22,9 @@ func (g *Group) tellObserver(e *batchEffects) {
 	if o == nil || *o == nil {
 		return
 	}
-	(*o).Changed(e.changed)
+	for _, entry := range e.changed {
+		(*o).Changed(entry.Changes)
+	}
 	if e.split || e.merge {
 		(*o).Resharded(g.machine.Record().Arc)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/role"
-	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -61,12 +60,10 @@ func (s *shard) needy(now time.Duration) (tables []*table) {
 }
 
 // Changed implements group.Observer.
-func (s *shard) Changed(entries []changes.Entry) {
-	for _, e := range entries {
-		for i := range e.Changes {
-			if db, _ := database.Split(e.Changes[i].Key); db == database.Namespaces {
-				s.follow(&e.Changes[i])
-			}
+func (s *shard) Changed(changes []state.Change) {
+	for i := range changes {
+		if db, _ := database.Split(changes[i].Key); db == database.Namespaces {
+			s.follow(&changes[i])
 		}
 	}
 }
