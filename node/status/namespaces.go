@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cluster/views"
+	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/node/status/metrics"
 	"github.com/ringfort/ringfort/raftstore/views/census"
 )
@@ -15,9 +15,10 @@ import (
 func (rep *Reporter) quotaSummary() *adminv1.QuotaSummary {
 	var full, nearlyFull []string
 	for _, n := range rep.o.Namespaces() {
+		quota := prefixquota.Quota{Limit: uint64(n.Limits.MaxBytes)}
 		if n.Full() {
 			full = append(full, n.Name)
-		} else if health.NamespaceNearlyFull(n.Bytes, n.Limits.MaxBytes) {
+		} else if quota.Limit > 0 && quota.NearlyFull(uint64(n.Bytes)) {
 			nearlyFull = append(nearlyFull, n.Name)
 		}
 	}

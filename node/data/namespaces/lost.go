@@ -39,5 +39,6 @@ func (n Namespace) explain(err error) error {
 	if !errors.Is(err, wire.ErrIncompleteCollection) {
 		return err
 	}
-	return kverr.New(kverr.Unavailable, "namespace %s is being restored; if that was interrupted, repeat it or remove the namespace", n.name)
+	message := "namespace " + n.name + " is being restored; if that was interrupted, repeat it or remove the namespace"
+	return &kverr.Error{Kind: kverr.Unavailable, Message: message, Err: wire.ErrIncompleteCollection}
 }

@@ -47,7 +47,7 @@ func TestNamespacesAreShownToViewers(t *testing.T) {
 		viewer := c.withToken("viewer", 0)
 		viewer.open("/ui/namespaces").wantText("#namespaces", "No namespace")
 		limits := &adminv1.NamespaceLimits{MaxBytes: new(int64(2048)), RetainRevisions: new(int64(7))}
-		_, err := adminv1.NewNamespacesClient(c.Conn(0)).CreateNamespace(t.Context(), &adminv1.CreateNamespaceRequest{Name: "patroni", Limits: limits})
+		_, err := adminv1.NewNamespacesClient(c.ConnAs(nodetest.Root, 0)).CreateNamespace(t.Context(), &adminv1.CreateNamespaceRequest{Name: "patroni", Limits: limits})
 		must(t, err)
 		viewer.open("/ui/namespaces").wantText("#namespaces", "patroni", "0 B of 2.0 KiB", "7 revisions", "ready")
 	})

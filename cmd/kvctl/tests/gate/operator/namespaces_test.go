@@ -14,7 +14,10 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/cluster/collectionclient"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/config"
@@ -81,6 +84,20 @@ func TestNamespacesAreListedBesideALostShard(t *testing.T) {
 		o.expect(exit.OK, "namespace create "+high, "on shard 3")
 		o.LoseReplicas(2)
 		o.expect(exit.Unavailable, "namespace list -o json", `"name": "`+high+`"`, `"incomplete": true`, "may be missing")
+	})
+}
+
+func TestARestoringNamespaceIsListedAndRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := operate(t, nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 1}))
+		allDatabases := client.WithDialOptions(grpc.WithPerRPCCredentials(database.Selection(database.All)))
+		kv := sure(client.Open(t.Context(), o.Servers[0].Address(), client.WithDialer(o.Dial), allDatabases))
+		defer kv.Close()
+		firstPage := collection.Patch{Type: collection.Namespace, Replace: true, Incomplete: true}
+		sure(collectionclient.Run(t.Context(), kv, string(database.NamespaceKey("half")), firstPage.Command()))
+		o.expect(exit.OK, "namespace list", "half  restoring")
+		o.expect(exit.Unavailable, "namespace create half", "is being restored")
+		o.expect(exit.OK, "namespace remove half --yes")
 	})
 }
 
