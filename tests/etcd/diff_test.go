@@ -49,18 +49,6 @@ func startEtcd(t *testing.T) etcddiff.Server {
 	return connect(t, address)
 }
 
-// startNamespace returns the address of the leader of three replicas, or of a node that forwards to a
-// single replica. A follower would answer serializable reads from the past.
-func startNamespace(t *testing.T, forwards bool) (c *harness.Supervised, address string) {
-	replicas := "3"
-	if forwards {
-		replicas = "1"
-	}
-	c = startCluster(t, "etcd-diff", "--shards=1", "--replication-factor="+replicas)
-	leader := c.DataShards()[0].Leader.Name
-	return c, c.Nodes[slices.IndexFunc(c.Nodes, func(n *harness.Node) bool { return (n.Name != leader) == forwards })].Etcd
-}
-
 // runAhead lets both servers work at the same time.
 func runAhead(t *testing.T, run iter.Seq[etcddiff.Exchange]) <-chan etcddiff.Exchange {
 	exchanges := make(chan etcddiff.Exchange, 1000)
@@ -83,12 +71,13 @@ func TestDiffRandomRequests(t *testing.T) {
 	if *seed == 0 {
 		*seed = 1 + rand.Uint64N(1e9)
 	}
-	c, address := startNamespace(t, *seed%2 == 0)
+	replicas := 1 + 2*(*seed%2) // With one, the node may have to forward even serializable reads.
+	c := startCluster(t, "etcd-diff", "--shards=1", fmt.Sprint("--replication-factor=", replicas))
 	t.Log("seed", *seed)
 	wanted := runAhead(t, etcddiff.Run(t.Context(), startEtcd(t), *seed))
 	calls, refusals := map[string]int{}, map[string]int{}
 	number := 0
-	for got := range etcddiff.Run(t.Context(), connect(t, address), *seed) {
+	for got := range etcddiff.Run(t.Context(), connect(t, c.Nodes[*seed%3].Etcd), *seed) {
 		number++
 		want := <-wanted
 		if got.Sum() != want.Sum() || got.Err != nil || want.Err != nil {

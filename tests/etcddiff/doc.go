@@ -19,5 +19,6 @@
 //   - A RangeStream of several keys with a sort target but no order. etcd sorts each chunk and continues
 //     after its last key, so it repeats keys.
 //   - A compaction or a cancellation while a watcher lags, because the outcome depends on timing.
+//   - A serializable read of a revision that was compacted after the last write. A follower may serve it.
 //   - Requests beyond the limits that only a namespace has.
 package etcddiff

@@ -10,6 +10,9 @@ import (
 
 func (r *run) rangeRequest() *pb.RangeRequest {
 	q := &pb.RangeRequest{Revision: r.rareRevision(3), Serializable: r.oneIn(4), KeysOnly: r.oneIn(4), CountOnly: r.oneIn(10)}
+	if r.revision == r.compactedAt && q.Revision < r.compacted && q.Revision != 0 {
+		q.Serializable = false // A follower may not know of the compaction yet.
+	}
 	q.Key, q.RangeEnd = r.span(pick(r, 1, 2))
 	if r.oneIn(2) {
 		q.Limit = pick[int64](r, 1, 1, 2, 3, 5, 10, 11, 30, 1100, -1, math.MaxInt64-1, math.MaxInt64)
@@ -57,6 +60,7 @@ func (r *run) compact() {
 	q := &pb.CompactionRequest{Revision: r.someRevision(), Physical: r.oneIn(2)}
 	if r.call(compactCall, q) {
 		r.compacted = q.Revision
+		r.compactedAt = r.revision
 	}
 }
 

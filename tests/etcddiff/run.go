@@ -34,6 +34,7 @@ type run struct {
 	readers sync.WaitGroup
 
 	revision, compacted int64
+	compactedAt         int64            // the revision at the time of the last compaction
 	seen                *mvccpb.KeyValue // a key that a range has returned
 	streams             [2]*watchStream
 }
