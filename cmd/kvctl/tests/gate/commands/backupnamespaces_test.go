@@ -134,7 +134,8 @@ func TestNS4_OneNamespaceIsRestoredAboveAllThatItReplaces(t *testing.T) {
 
 func TestBK3_APartOfANamespaceServesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, ctx, dir := newSite(t, 1), t.Context(), t.TempDir()
+		s, dir := newSite(t, 1), t.TempDir()
+		ctx := t.Context()
 		n := s.createWithLease("default")
 		n.Put("large", strings.Repeat("v", 1<<20))
 		want, id := n.Contents(), strings.TrimSpace(s.kvctl("backup", "create", "--to", dir))
@@ -180,7 +181,8 @@ func TestNS4_ARecreatedShardRepeatsNoRevision(t *testing.T) {
 
 func TestANamespaceRoundTripsThroughExportsAndDumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		from, to, file := newSite(t, 1), newSite(t, 2), filepath.Join(t.TempDir(), "all.ndjson")
+		from, to := newSite(t, 1), newSite(t, 2)
+		file := filepath.Join(t.TempDir(), "all.ndjson")
 		want := from.createWithLease("app").Contents()
 		if got := from.kvctl("export", "--database", "0") + from.kvctl("scan"); got != "" {
 			t.Errorf("database 0 has %.80s", got)
