@@ -13,6 +13,7 @@
 //	peers turns [flags]        builds and layouts side by side, in many short turns
 //	peers backups [flags]      the time of a backup by cluster size, with an equal CPU quota for each node
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
+//	peers namespaces [flags]   what etcd namespaces cost when idle, beside a busy one, and at 10 GiB
 //	peers stalls [flags]       what a killed, paused or slow leader costs clients, beside etcd
 //	peers stability [flags]    elections and failed calls without a fault, beside the last release
 //

@@ -25,6 +25,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"turns":        runShortTurns,
 	"backups":      runBackups,
 	"idle":         runIdle,
+	"namespaces":   runNamespaces,
 	"stalls":       runStalls,
 	"stability":    runStability,
 	originCommand:  runOriginReader,
@@ -39,7 +40,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of table, compare, connections, cache, redis, collections, txn, large, ephemeral, scale, turns, backups, idle, stalls, stability", name)
+		note("peers: %q is not one of table, compare, connections, cache, redis, collections, txn, large, ephemeral, scale, turns, backups, idle, namespaces, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.
