@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/client/lock"
 )
 
-// These tests run the code of docs/develop/etcd.md.
+// These tests run the code of docs/develop/porting.md.
 
 func putText(t *testing.T, c *client.Client, key, value string, opts ...client.WriteOption) {
 	t.Helper()

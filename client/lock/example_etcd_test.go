@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/client/lock"
 )
 
-// The functions of this file also appear in docs/develop/etcd.md, and etcd_test.go runs them.
+// The functions of this file also appear in docs/develop/porting.md, and etcd_test.go runs them.
 
 func connect(ctx context.Context, endpoints []string, opts ...client.Option) (*client.Client, error) {
 	return client.Open(ctx, strings.Join(endpoints, ","), opts...)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const etcdPage = "../../docs/develop/etcd.md"
+const etcdPage = "../../docs/develop/porting.md"
 
 func readText(t *testing.T, name string) string {
 	t.Helper()

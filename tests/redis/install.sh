@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-debian=(curl redis-tools python3-redis mypy python3-typeshed)
+debian=(curl etcd-client redis-tools python3-redis mypy python3-typeshed)
 javascript=drivers
 
 if [[ ${1:-} = *apps ]]; then

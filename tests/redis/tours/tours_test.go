@@ -39,7 +39,7 @@ func TestTheTutorial(t *testing.T) {
 }
 
 // suggestion matches the commands and the console's address in the output of make cluster.
-var suggestion = regexp.MustCompile(`(?m)^(?:console|http|redis|Try:|Stop:|) +((?:bin/kvctl|curl|redis-cli|make|http:).*?)(?:  .*)?$`)
+var suggestion = regexp.MustCompile(`(?m)^(?:console|http|redis|etcd|Try:|Stop:|) +((?:bin/kvctl|curl|redis-cli|etcdctl|make|http:).*?)(?:  .*)?$`)
 
 func TestTheOutputOfMakeCluster(t *testing.T) {
 	t.Parallel()

@@ -53,7 +53,7 @@ type user struct {
 }
 
 func newUser(t *testing.T, firstPort int) *user {
-	for _, program := range []string{"make", "curl", "redis-cli"} {
+	for _, program := range []string{"make", "curl", "redis-cli", "etcdctl"} {
 		testbed.Program(t, program)
 	}
 	u := &user{t: t, clone: t.TempDir(), prelude: shellFunctions}
@@ -207,7 +207,7 @@ func (u *user) actualPort(text string) string {
 	nodes, err := cluster.Processes()
 	harness.Check(u.t, err)
 	for i, n := range nodes {
-		for first, address := range map[int]string{7601: n.HTTPAddress, 7701: n.RedisAddress, 7801: n.RedisClusterAddress} {
+		for first, address := range map[int]string{7601: n.HTTPAddress, 7701: n.RedisAddress, 7801: n.RedisClusterAddress, 7201: n.EtcdAddress} {
 			if before, found := strings.CutSuffix(text, fmt.Sprint(first+i)); found {
 				_, port, err := net.SplitHostPort(address)
 				harness.Check(u.t, err)

@@ -1,4 +1,4 @@
-// Package etcdport holds the etcd code of docs/develop/etcd.md, so that make lint compiles it.
+// Package etcdport holds the etcd code of docs/develop/porting.md, so that make lint compiles it.
 // The Ringfort code of that page is in client/lock/example_etcd_test.go.
 package etcdport
 
