@@ -30,7 +30,7 @@ var namespaces = []Mutant{
 			Old:  "next < queued && ",
 			New:  "next > queued && ",
 		}},
-		Suite: []string{"etcd-sim"},
+		Suite: []string{"etcd-watch"}, // in the simulator, no time passes in the gap
 	},
 	{
 		Name: "etcd-lease-expires-early",
