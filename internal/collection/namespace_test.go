@@ -452,3 +452,21 @@ func TestALimitedRangeCountsWithoutVisitingTheKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestNS4_ALaterRestoreOfANewerBackupHasAHigherRevision(t *testing.T) {
+	monday := time.Duration(time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC).UnixNano())
+	const day = 24 * time.Hour
+	original := newNamespace(t, mvcc.Limits{})
+	var highest int64
+	for i := range time.Duration(2) {
+		original.now = monday + i*day
+		original.put("k", "")
+		n := restoreNamespace(t, monday+2*day+i*time.Minute, original.pages())
+		n.finish()
+		revision := n.put("k", "")
+		if revision <= highest {
+			t.Errorf("revision %d follows %d", revision, highest)
+		}
+		highest = revision
+	}
+}

@@ -68,6 +68,8 @@ func (s *store) settle() {
 	} else {
 		s.Revision += (horizon-s.written)/revisionMicros + 1
 	}
+	// The later of two restores must win, also if its backup is newer and it knows nothing of the first.
+	s.Revision = max(s.Revision, (horizon-firstMicros)/revisionMicros)
 	s.written = horizon // the next raise must not add the margin again
 	s.compact(s.Revision)
 	s.Copied = false
