@@ -136,6 +136,7 @@ func (o *Op) needsString() bool {
 
 // command is leaf for an OpCollection. An error of the store stops the machine, which applyOps notices.
 func (d *decision) command(op *Op, t *keyState, version uint64) (Leaf, Verdict) {
+	d.recallPurge(t)
 	reply, changed, err := d.run(op, t)
 	if collection.IsFault(err) {
 		d.m.faults = append(d.m.faults, fmt.Errorf("%s in slot %d: %w", collection.SpecOf(op.Value).Name, d.slotOf(op.Key), err))

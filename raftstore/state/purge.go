@@ -13,15 +13,18 @@ import (
 // notePurge writes the marker of a collection that has just begun to need a purge under its key.
 func (d *decision) notePurge(t *keyState, head collection.Head) error {
 	marked := t.head != nil && t.head.ID == head.ID && t.head.NeedsPurge()
-	g := Garbage{Key: t.key, ID: head.ID}
-	switch {
-	case !head.NeedsPurge():
-	case !marked:
-		return d.m.markGarbage(d.b, d.slotOf(t.key), g, nil)
-	case head.Type == collection.Namespace: // its quota cannot wait for the audit that finds the marker after a restart or a move
-		d.m.garbage = append(d.m.garbage, g)
+	if marked || !head.NeedsPurge() {
+		return nil
 	}
-	return nil
+	return d.m.markGarbage(d.b, d.slotOf(t.key), Garbage{Key: t.key, ID: head.ID}, nil)
+}
+
+// recallPurge tells the leader again of the marker of a namespace, for any write and even a refused one. A
+// quota cannot wait for the audit that finds the marker after a restart or a move.
+func (d *decision) recallPurge(t *keyState) {
+	if t.head != nil && t.head.Type == collection.Namespace && t.head.NeedsPurge() {
+		d.m.garbage = append(d.m.garbage, Garbage{Key: t.key, ID: t.head.ID})
+	}
 }
 
 // purge applies an OpReclaim to a collection that is in use.

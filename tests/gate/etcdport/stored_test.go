@@ -232,8 +232,9 @@ func TestANamespaceIsPurgedAndReclaimedThroughChangesOfItsShard(t *testing.T) {
 		must(c.Move(t, 2, with[0], without[0]))
 		c.LeadBy(t, 2, without[0])
 		n.Want(want)
-		n.Must(&mvcc.Revoke{ID: 7}) // any write reminds the new leader of the purge
+		n.Must(&mvcc.Step{}) // even a write that changes nothing reminds the new leader of the purge
 		n.AwaitPurge()
+		n.Must(&mvcc.Revoke{ID: 7})
 		if got := storedRecords(without[0]); got != recordsOf1100Keys {
 			t.Errorf("the purge has left %d records", got)
 		}
