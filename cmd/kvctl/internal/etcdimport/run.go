@@ -73,6 +73,7 @@ type copier struct {
 
 	compacted int64 // as in mvcc.State
 	keys      int
+	unchecked bool            // a put has been copied since the last verification
 	leases    map[int64]int64 // the TTLs in the copy
 }
 
@@ -167,12 +168,23 @@ func (c *copier) converge(ctx context.Context) error {
 		if err != nil && !errors.Is(err, mvcc.ErrCompacted) { // only a later revision can have been compacted
 			return err
 		}
-		behind, lookErr := c.behind(ctx)
+		c.unchecked = err != nil
+		behind, lookErr := c.needsAnotherRound(ctx)
 		if lookErr != nil || !behind {
 			return errors.Join(err, lookErr)
 		}
 		c.Progress.Note("the source has changed during the verification")
 	}
+}
+
+// needsAnotherRound copies what has happened during a verification. Deletions alone need no other one, because
+// leases keep expiring after the writers have stopped, and a large source would then never be quiet for long enough.
+func (c *copier) needsAnotherRound(ctx context.Context) (bool, error) {
+	changed, err := c.catchUp(ctx)
+	if err != nil || changed && c.unchecked {
+		return changed, err
+	}
+	return c.behind(ctx)
 }
 
 // catchUp replays the history up to the source's current revision, and reports whether there was any.
@@ -197,6 +209,13 @@ func (c *copier) catchUp(ctx context.Context) (changed bool, _ error) {
 		}
 		if err := c.target.add(ctx, events...); err != nil {
 			return false, err
+		}
+		for _, e := range events {
+			if e.Version == 0 {
+				c.keys--
+			} else {
+				c.unchecked = true
+			}
 		}
 		c.Progress.Add(len(events))
 	}
