@@ -84,17 +84,49 @@ func (r *Range) Scan() *Scan {
 	return scan
 }
 
-// Shape turns the result of the whole scan into that of the range.
-func (r *Range) Shape(all *Response) {
+// order drops the keys that the filters exclude, and sorts the others.
+func (r *Range) order(kvs []KeyValue) []KeyValue {
 	if r.Filters() {
-		all.KVs = slices.DeleteFunc(all.KVs, func(kv KeyValue) bool {
-			return outside(kv.ModRevision, r.MinModRevision, r.MaxModRevision) ||
-				outside(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision)
-		})
+		kvs = slices.DeleteFunc(kvs, r.excludes)
 	}
 	if r.SortTarget != ByKey || r.SortOrder == Descending {
-		slices.SortStableFunc(all.KVs, r.compare) // an unstable order could differ between replicas
+		slices.SortStableFunc(kvs, r.compare) // an unstable order could differ between replicas
 	}
+	return kvs
+}
+
+func (r *Range) excludes(kv KeyValue) bool {
+	return outside(kv.ModRevision, r.MinModRevision, r.MaxModRevision) ||
+		outside(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision)
+}
+
+// Append adds a page of the scan to the earlier ones. It keeps only keys that the range may return, so that
+// a sorted or filtered range needs memory for its result, and not for its span.
+func (r *Range) Append(kvs, page []KeyValue) []KeyValue {
+	if !r.Sorts() && !r.Filters() {
+		if kvs == nil {
+			return page
+		}
+		return append(kvs, page...)
+	}
+	for _, kv := range page {
+		if !r.excludes(kv) {
+			kv.Key = bytes.Clone(kv.Key) // one key must not hold its whole page
+			kv.Value = bytes.Clone(kv.Value)
+			kvs = append(kvs, kv)
+		}
+	}
+	if r.Limit > 0 && int64(len(kvs))/2 > r.Limit {
+		kvs = r.order(kvs)
+		clear(kvs[r.Limit+1:])
+		kvs = kvs[:r.Limit+1]
+	}
+	return kvs
+}
+
+// Shape turns the result of the whole scan into that of the range.
+func (r *Range) Shape(all *Response) {
+	all.KVs = r.order(all.KVs)
 	all.More = r.Limit > 0 && int64(len(all.KVs)) > r.Limit
 	if all.More {
 		all.KVs = all.KVs[:r.Limit]

@@ -22,7 +22,8 @@ func (n Namespace) shown() *atomic.Int64 {
 
 // send runs one command.
 func (n Namespace) send(ctx context.Context, r mvcc.Request) (res mvcc.Response, err error) {
-	if n.Serializable && r.Effect() == mvcc.Reads {
+	_, probes := r.(*mvcc.Status) // a liveness probe must not need a quorum
+	if n.Serializable && r.Effect() == mvcc.Reads && !probes {
 		res, err = n.readSerializable(ctx, r)
 	} else {
 		res, err = n.execute(ctx, r)

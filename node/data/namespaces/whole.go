@@ -6,6 +6,8 @@ import (
 
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/mvcc"
+	"github.com/ringfort/ringfort/node/auth/access"
+	"github.com/ringfort/ringfort/node/limits/userlimit"
 )
 
 // This file has the requests that may take many commands.
@@ -34,23 +36,42 @@ func (n Namespace) Scan(ctx context.Context, scan *mvcc.Scan, visit func(page *m
 // Range reads a range of any size.
 func (n Namespace) Range(ctx context.Context, r *mvcc.Range) (mvcc.Response, error) {
 	for {
-		var all mvcc.Response
-		err := n.Scan(ctx, r.Scan(), func(page *mvcc.Response) error {
-			all.Revision = page.Revision
-			all.Count += page.Count
-			if all.KVs == nil {
-				all.KVs = page.KVs
-			} else {
-				all.KVs = append(all.KVs, page.KVs...)
-			}
-			return nil
-		})
-		if errors.Is(err, mvcc.ErrCompacted) && r.Revision <= 0 { // the caller did not choose that revision
-			continue
+		all, err := n.collect(ctx, r)
+		if !errors.Is(err, mvcc.ErrCompacted) || r.Revision > 0 { // otherwise the caller did not choose that revision
+			return all, err
 		}
-		r.Shape(&all)
-		return all, err
 	}
+}
+
+// collect charges the memory for what it keeps of the pages. The user pays for what it drops, since the port
+// sees only the response.
+func (n Namespace) collect(ctx context.Context, r *mvcc.Range) (all mvcc.Response, err error) {
+	memory := n.Memory
+	n.Memory = nil
+	read, held := 0, 0
+	err = n.Scan(ctx, r.Scan(), func(page *mvcc.Response) error {
+		read += page.Size()
+		all.Revision = page.Revision
+		all.Count += page.Count
+		known := len(all.KVs)
+		all.KVs = r.Append(all.KVs, page.KVs)
+		if r.Limit > 0 && (r.Sorts() || r.Filters()) { // earlier keys may have gone
+			known, held = 0, 0
+		}
+		for i := known; i < len(all.KVs); i++ {
+			held += all.KVs[i].Size()
+		}
+		if memory == nil {
+			return nil
+		}
+		return memory.Cover(held)
+	})
+	if err != nil {
+		all = mvcc.Response{}
+	}
+	r.Shape(&all)
+	access.From(ctx).Usage.Charge(userlimit.Cost{Bytes: max(read-all.Size(), 0)})
+	return all, err
 }
 
 // Delete deletes a range of any size in one revision.

@@ -71,6 +71,9 @@ func (s *Server) read(c *call, serializable bool) error {
 	n := c.session.Namespace
 	n.Serializable = serializable
 	_, err := n.Do(c, &mvcc.Status{})
+	if errors.Is(err, mvcc.ErrNoNamespace) && access.From(c).IsNode() { // the cluster may use only other namespaces
+		return nil
+	}
 	return err
 }
 

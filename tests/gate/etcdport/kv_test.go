@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
@@ -73,6 +74,24 @@ func TestASerializableReadSeesTheWritesOfItsEndpoint(t *testing.T) {
 		written := follower.put(t, "k", "new")
 		if got := must(follower.Range(t.Context(), &pb.RangeRequest{Key: []byte("k"), Serializable: true})); got.Header.Revision != written {
 			t.Errorf("after revision %d, the endpoint shows %v", written, got)
+		}
+	})
+}
+
+func TestASortedRangeNeedsMemoryOnlyForItsResult(t *testing.T) {
+	small := nodetest.Options{Nodes: 1, Shards: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = 64 << 20 }}
+	withCluster(t, small, func(t *testing.T, cluster *nodetest.Cluster) {
+		c := newCaller(t, cluster, 0)
+		for i := range 70 {
+			c.put(t, fmt.Sprint("k", i), string(make([]byte, 1<<20)))
+		}
+		newest := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortTarget: pb.RangeRequest_MOD, SortOrder: pb.RangeRequest_DESCEND, Limit: 2}
+		res := must(c.Range(t.Context(), newest))
+		if len(res.Kvs) != 2 || string(res.Kvs[0].Key) != "k69" || string(res.Kvs[1].Key) != "k68" || !res.More || res.Count != 70 {
+			t.Errorf("it returns %d of %d keys, from %q on", len(res.Kvs), res.Count, res.Kvs[0].Key)
+		}
+		if _, err := c.all(t, 0); err == nil {
+			t.Error("all keys fit into the client memory, so the test shows nothing")
 		}
 	})
 }

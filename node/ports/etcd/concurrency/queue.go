@@ -26,6 +26,8 @@ type place struct {
 	key      []byte
 	revision int64 // of its creation
 	lease    int64
+	// mayHold says that an earlier call has taken the place, and may have been told that it is the first.
+	mayHold bool
 }
 
 func queueOf(name []byte) mvcc.Span {
@@ -77,6 +79,7 @@ func (s *server) join(ctx context.Context, queue mvcc.Span, lease int64, value [
 	}
 	p.revision = res.Header.Revision
 	if !res.Succeeded {
+		p.mayHold = true
 		p.revision = res.Responses[0].GetResponseRange().Kvs[0].CreateRevision
 	}
 	return p, res, nil
@@ -100,7 +103,11 @@ func (s *server) await(ctx context.Context, queue mvcc.Span, p *place, lost erro
 	return own.Header, nil
 }
 
+// leave keeps a place that may hold the lock, because a failed call must not release it.
 func (s *server) leave(ctx context.Context, p *place) {
+	if p.mayHold {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
 	_, _ = s.kv.Txn(ctx, p.delete()) // the caller gets the error that has ended its wait
@@ -116,6 +123,7 @@ func (s *server) awaitPredecessors(ctx context.Context, queue mvcc.Span, p *plac
 		if err != nil || len(res.Kvs) == 0 {
 			return err
 		}
+		p.mayHold = false
 		exists := func(e *mvcc.Event) (bool, error) { return e.KV.Version != 0, nil }
 		if err := s.follow(ctx, mvcc.Span{Key: res.Kvs[0].Key}, res.Header.Revision, exists); err != nil {
 			return err

@@ -57,6 +57,11 @@ func (s *Server) Events(ctx context.Context, n namespaces.Namespace, span mvcc.S
 	return func(yield func(*mvcc.Event, error) bool) {
 		sub := s.newSubscriber(ctx, n, yielder(yield))
 		defer sub.close()
+		if err := sub.usage.AddWatch(); err != nil {
+			yield(nil, err)
+			return
+		}
+		defer sub.usage.RemoveWatches(1)
 		_, err := sub.add(ctx, &watcher{span: span, start: from})
 		for err == nil {
 			select {
