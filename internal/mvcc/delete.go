@@ -57,7 +57,7 @@ func (r *Delete) apply(s *store, more func(bytes int) bool) (res Response, next 
 
 // One step of a deletion ends with the key that reaches one of these sizes.
 const (
-	stepKeys  = 1024
+	stepKeys  = 512
 	stepBytes = 512 << 10
 )
 
