@@ -372,6 +372,10 @@ bench-table: linux-only build peers-tool bin/etcd bin/etcdctl ## time every requ
 	bin/peers table $(strip -rows '$(ROWS)' $(ROUNDS:%=-rounds %) $(DURATION:%=-duration %) $(KEYS:%=-keys %) \
 		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
 
+.PHONY: bench-namespaces
+bench-namespaces: linux-only build peers-tool ## measure idle etcd namespaces, and a quiet one beside a busy one (PARTS=idle,neighbors,large)
+	bin/peers namespaces $(PARTS:%=-parts %) $(DURATION:%=-duration %) $(ARGS)
+
 .PHONY: bench-peers
 bench-peers: linux-only build peers-tool bin/etcd ## benchmark Ringfort beside etcd, NATS and Redis (SUITE=compare|turns|txn|redis|collections|cache|ephemeral|connections DELAY=10ms SHAPES=256/64 LOADS=put,A PARTS=commit KEYS=1000000 RATE=half ROUNDS=3 BEFORE=path/to/kvnode CHART=peers.svg JSON=peers.json ARGS=-h)
 	cd tests/peers && $(GO) build -o $(CURDIR)/bin/nats-server github.com/nats-io/nats-server/v2

@@ -46,7 +46,7 @@ func (r *run) call(m method, request proto.Message) bool {
 
 // send takes the gateway for a share of the requests.
 func (r *run) send(m method, request proto.Message) Exchange {
-	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 	defer cancel()
 	e := Exchange{Call: m.name, Request: request}
 	switch {

@@ -36,7 +36,7 @@ func (r *run) postText() {
 	if r.oneIn(10) {
 		e.Call += "/unknown"
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 	defer cancel()
 	e.Err = r.fetch(ctx, verb, []byte(body), m, &e, toTheEnd)
 	r.finish(e)

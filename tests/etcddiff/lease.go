@@ -56,7 +56,7 @@ func (r *run) expire() {
 		putOperation(&pb.PutRequest{Key: []byte("a/expires/2"), Lease: lease}),
 		putOperation(&pb.PutRequest{Key: []byte("a/expires/1"), Lease: lease}),
 	}})
-	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 	defer cancel()
 	for clock.Sleep(ctx, 500*time.Millisecond) == nil {
 		if found, _ := pb.NewKVClient(r.Conn).Range(ctx, keys); found.GetCount() == 0 {

@@ -21,8 +21,8 @@ type Server struct {
 	URL  string
 }
 
-// patience bounds every wait. It only ends a run that has failed.
-const patience = time.Minute
+// callTimeout bounds every wait. It only ends a run that has failed.
+const callTimeout = time.Minute
 
 // run is the state of the requests to one server.
 type run struct {

@@ -175,7 +175,7 @@ func (r *run) watchThroughGateway() {
 	if q.StartRevision == 0 {
 		q.StartRevision = r.revision
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, patience)
+	ctx, cancel := context.WithTimeout(r.ctx, callTimeout)
 	defer cancel()
 	e := Exchange{Call: watchCall.paths[0], Request: createRequest(q)}
 	all := &pb.WatchResponse{}

@@ -80,7 +80,7 @@ func (w *watchStream) receive(timeout <-chan time.Time) (*pb.WatchResponse, erro
 
 // control returns the next response that creates or cancels a watcher.
 func (w *watchStream) control() (*pb.WatchResponse, error) {
-	for timeout := time.After(patience); ; {
+	for timeout := time.After(callTimeout); ; {
 		response, err := w.receive(timeout)
 		if err != nil || response.Created || response.Canceled {
 			return response, err
@@ -93,7 +93,7 @@ var progressRequest = &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRe
 // progress waits until the stream has reached a revision. etcd ignores the request while a watcher lags.
 func (w *watchStream) progress(revision int64) (*pb.WatchResponse, error) {
 	const repeatAfter = 20 * time.Millisecond
-	for range patience / repeatAfter {
+	for range callTimeout / repeatAfter {
 		w.send(progressRequest)
 		for timeout := time.After(repeatAfter); ; {
 			response, err := w.receive(timeout)

@@ -63,6 +63,9 @@ func (b *namespacesBench) onNewCluster(ctx context.Context, measure func(context
 	}
 	defer s.stop()
 	b.cluster = s.(*ringfort)
+	if _, err := b.kvctl(ctx, "role", "set", "tenant", "--databases", "etcd", "--read-all", "--write-all"); err != nil {
+		return err
+	}
 	return measure(ctx)
 }
 
@@ -80,7 +83,7 @@ func (b *namespacesBench) open(ctx context.Context, name string) (*clientv3.Clie
 	if _, err := b.kvctl(ctx, "namespace", "create", name); err != nil {
 		return nil, err
 	}
-	if _, err := b.kvctl(ctx, "user", "set", name, "--namespace", name); err != nil {
+	if _, err := b.kvctl(ctx, "user", "set", name, "--roles", "tenant", "--namespace", name); err != nil {
 		return nil, err
 	}
 	token, err := b.kvctl(ctx, "user", "token", name)
