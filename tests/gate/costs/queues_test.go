@@ -66,6 +66,7 @@ func TestAnOutboxCostsTheSameInEveryPass(t *testing.T) {
 				c.LeadBy(t, 2, leader)
 				c.LeadBy(t, 3, leader)
 				time.Sleep(5 * time.Second) // so that the client knows the leaders
+				atStart := workOf(leader) // a new leader searches its shard for etcd namespaces once
 				var producer sync.WaitGroup
 				defer producer.Wait()
 				producer.Go(func() { c.produce(tag, passes*messagesPerPass) })
@@ -88,7 +89,7 @@ func TestAnOutboxCostsTheSameInEveryPass(t *testing.T) {
 				if before > 35*messagesPerPass || after > 10*messagesPerPass || total != passes*messagesPerPass {
 					t.Errorf("the passes have sent %d messages, and cost %v", total, costs)
 				}
-				if onLeader, onOthers := workOf(leader), workOf(c.Servers[1:]...); opts != nil && onLeader > onOthers/4 {
+				if onLeader, onOthers := workOf(leader)-atStart, workOf(c.Servers[1:]...); opts != nil && onLeader > onOthers/4 {
 					t.Errorf("the leader has done %d of the work, and the followers %d", onLeader, onOthers)
 				}
 			})
