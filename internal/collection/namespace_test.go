@@ -417,11 +417,9 @@ func TestAFullNamespaceGetsRoomByItsRetention(t *testing.T) {
 	if !errors.Is(err, mvcc.ErrNoSpace) {
 		t.Fatalf("the puts end with %v", err)
 	}
-	for range 2 {
-		n.now += time.Minute
-		_, _ = n.do(put) // it is refused, but compacts
-		n.purge()
-	}
+	n.now += time.Minute + time.Second
+	_, _ = n.do(put) // it is refused, but compacts
+	n.purge()
 	n.must(put)
 }
 

@@ -54,7 +54,9 @@ func (s *store) retain() {
 	if s.now-s.checkpoint.time < limits.RetainFor.Microseconds() {
 		return
 	}
-	target = min(target, s.checkpoint.revision)
+	if s.now-s.written < limits.RetainFor.Microseconds() { // otherwise all revisions are old enough
+		target = min(target, s.checkpoint.revision)
+	}
 	s.checkpoint = checkpoint{s.Revision, s.now}
 	if target > 1 {
 		s.compact(target)
