@@ -2,6 +2,8 @@ package etcd
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
@@ -10,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/data/kvserver/grpcmem"
 	"github.com/ringfort/ringfort/node/limits/userlimit"
 	"github.com/ringfort/ringfort/node/ports/etcd/gateway"
@@ -96,6 +99,9 @@ func (s *Server) serveUnary(ctx context.Context, req proto.Message, method strin
 	} else {
 		c.session.Memory = memory
 		res, err = serve(c, req)
+	}
+	if errors.Is(err, mvcc.ErrNoNamespace) { // the client does not know which one its user has
+		return nil, fmt.Errorf("%s: %w", c.session.Name(), err)
 	}
 	if err == nil {
 		c.login.usage.Charge(userlimit.Cost{Bytes: proto.Size(res.(proto.Message))})

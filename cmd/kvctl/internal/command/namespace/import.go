@@ -103,6 +103,9 @@ func importFailure(ctx context.Context, out *output.Printer, name string, r etcd
 	case errors.Is(err, etcdimport.ErrDiffers):
 		failure.Code = exit.Differ
 		failure.Hint = "check that all endpoints belong to one cluster, and that etcdctl endpoint hashkv is equal for them"
+	case errors.Is(err, kverr.NoSpace) && !ofSource:
+		failure.Hint = "run the command again with a higher --quota, or compact the source first; " +
+			"if kvctl namespace list does not show the namespace at its quota, kvctl cluster status shows the full disks"
 	case errors.Is(err, kverr.Compacted):
 		failure.Hint = "the source is compacted faster than it can be copied; let it compact less often during the import"
 	case ofSource:
