@@ -8,12 +8,8 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 )
 
-const (
-	// namespaceRefresh is long, because a listing asks every shard.
-	namespaceRefresh = 30 * time.Second
-	// namespaceTimeout lets a listing give up on a shard, and show the namespaces of the others.
-	namespaceTimeout = 15 * time.Second
-)
+// namespaceRefresh is long, because a listing asks every shard.
+const namespaceRefresh = 30 * time.Second
 
 type namespaceList struct {
 	figure[*adminv1.ListNamespacesResponse]
@@ -29,7 +25,7 @@ type namespaceRow struct {
 }
 
 func namespacesPage(r *request) (page, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, namespaceTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
 	defer cancel()
 	var list namespaceList
 	if list.Value, list.Err = r.opts.Namespaces.ListNamespaces(ctx, &adminv1.ListNamespacesRequest{}); list.Err == nil {
