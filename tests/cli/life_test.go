@@ -142,11 +142,12 @@ func TestJoin(t *testing.T) {
 	if len(s.Nodes) != 4 || s.Nodes[3].Name != "n4" || s.Nodes[3].Replicas != 0 || s.Nodes[3].Note == "" {
 		t.Fatalf("%+v", s.Nodes)
 	}
-	addresses := strings.Fields(strings.ReplaceAll(up.Stdout, ",", " "))
 	var last string
-	for _, word := range addresses {
-		if strings.HasPrefix(word, "127.0.0.1:") {
-			last = word
+	for line := range strings.Lines(up.Stdout) {
+		for _, word := range strings.Fields(strings.ReplaceAll(line, ",", " ")) {
+			if strings.HasPrefix(word, "127.0.0.1:") && !strings.HasPrefix(line, "etcd") {
+				last = word
+			}
 		}
 	}
 	if got := must(t, 0, "get", "joined", "--endpoints", last).Stdout; got != "yes\n" {

@@ -236,7 +236,8 @@ func TestBS5_ARequestLooksForTheMarkerOfTheSchedule(t *testing.T) {
 func TestRequestsWaitForEachOtherAndEndWithTheirCall(t *testing.T) {
 	inSpreadSite(t, nodetest.Options{}, func(s *site) {
 		s.hanging.Store(&operation{prefix: "backups/", put: true})
-		ctx, cancel := context.WithTimeout(s.Context(), 10*time.Second)
+		// The hanging put looks once a second whether it may go on, which must not coincide with the deadline.
+		ctx, cancel := context.WithTimeout(s.Context(), 10500*time.Millisecond)
 		defer cancel()
 		interrupted := make(chan error)
 		go func() {

@@ -87,7 +87,7 @@ func readDashboard(t *testing.T) dashboard {
 }
 
 // scrapeCluster returns what the nodes of a cluster export. Some metrics need TLS, a Redis port,
-// a disk of known size, a user with limits or a finished verification, so the cluster has all of these.
+// a disk of known size, a user with limits, a namespace or a finished verification, so the cluster has all of these.
 func scrapeCluster(t *testing.T) exported {
 	hosts := []string{"n1.test", "n2.test"}
 	dir := testcert.Dir(t, hosts, []string{"root", "app"})
@@ -134,7 +134,10 @@ func scrapeCluster(t *testing.T) exported {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Second) // for its first measurement
+		if _, err := adminv1.NewNamespacesClient(conn).CreateNamespace(t.Context(), &adminv1.CreateNamespaceRequest{Name: "app"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second) // for their first measurements
 		schedule := &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Hour.Microseconds(), Continuous: true}
 		if err := c.ScheduleBackups(t.Context(), schedule); err != nil {
 			t.Fatal(err)

@@ -62,10 +62,12 @@ func (r *records) Set(key, value []byte) {
 	r.changed = append(r.changed, collection.Element{Name: key, Value: value})
 }
 
-func (r *records) Delete(key []byte) { delete(r.values, string(key)) }
-func (r *records) Keep(int) bool     { return true }
-func (r *records) Steps() int        { return r.steps }
-func (r *records) Fail(err error)    { panic(err) }
+func (r *records) Delete(key []byte)       { delete(r.values, string(key)) }
+func (r *records) Recount([]byte, int64)   {}
+func (r *records) Count(_, _ []byte) int64 { panic("watches count no keys") }
+func (r *records) Keep(int) bool           { return true }
+func (r *records) Steps() int              { return r.steps }
+func (r *records) Fail(err error)          { panic(err) }
 
 // world is a server, and a cluster with one namespace whose reads and changes can be delayed or lost.
 type world struct {
@@ -144,7 +146,7 @@ func (w *world) run(r mvcc.Request) []byte {
 
 func (w *world) notifyLocked(p collection.Patch) {
 	p.Type = collection.Namespace
-	p.Elements = append(p.Elements, collection.Element{Name: []byte{0}, Value: w.state.Encode()})
+	p.Elements = append(p.Elements, collection.Element{Name: []byte{1}, Value: w.state.Encode()})
 	w.sendLocked(p.Encode())
 }
 
