@@ -66,7 +66,7 @@ func TestAnOutboxCostsTheSameInEveryPass(t *testing.T) {
 				c.LeadBy(t, 2, leader)
 				c.LeadBy(t, 3, leader)
 				time.Sleep(5 * time.Second) // so that the client knows the leaders
-				atStart := workOf(leader) // a new leader searches its shard for etcd namespaces once
+				atStart := workOf(leader)   // a new leader searches its shard for etcd namespaces once
 				var producer sync.WaitGroup
 				defer producer.Wait()
 				producer.Go(func() { c.produce(tag, passes*messagesPerPass) })
