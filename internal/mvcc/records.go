@@ -1,9 +1,6 @@
 package mvcc
 
-import (
-	"bytes"
-	"encoding/binary"
-)
+import "encoding/binary"
 
 // The records of a namespace begin with their space. A position is two big-endian u64.
 //
@@ -96,9 +93,6 @@ func leaseKey(space byte, id int64) []byte {
 }
 
 func attachedKey(id int64, key []byte) []byte { return append(leaseKey(spaceAttached, id), key...) }
-
-// after returns the lowest key above key.
-func after(key []byte) []byte { return append(bytes.Clone(key), 0) }
 
 // parse decodes a record into v, which then aliases it. A damaged record fails the request.
 func (s *store) parse(record []byte, v coded) bool {
