@@ -37,6 +37,12 @@ type Token struct {
 }
 
 func init() {
+	clienthooks.ExpiredBy = func(token any) uint64 { return token.(Token).expiredBy }
+	clienthooks.WithExpiredBy = func(token any, time uint64) any {
+		t := token.(Token)
+		t.expiredBy = time
+		return t
+	}
 	clienthooks.IsPosition = func(token any) bool { return token.(Token).exact }
 	clienthooks.PlainPosition = func(token any) string {
 		t := token.(Token)

@@ -29,6 +29,8 @@ const (
 	OneShardLevel = 9
 	// NamespacesLevel is needed for etcd namespaces, whose commands an older node could not apply.
 	NamespacesLevel = 9
+	// CursorTimeLevel is needed for the cursor of a page to carry its time, which an older node could not parse.
+	CursorTimeLevel = 9
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 9
 )

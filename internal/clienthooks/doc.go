@@ -16,6 +16,10 @@ var (
 	IsPosition func(token any) bool
 	// PlainPosition returns the text of a client.Token without its snapshots, which every release can parse.
 	PlainPosition func(token any) string
+	// ExpiredBy returns the shard time by which the scan of a client.Token has hidden expired keys, or 0. The
+	// token's text lacks it, so WithExpiredBy puts it back.
+	ExpiredBy     func(token any) uint64
+	WithExpiredBy func(token any, time uint64) any
 	// ClusterOf returns the ID of the cluster that a client.Token belongs to.
 	ClusterOf func(token any) string
 	// LooksLate reports whether a version is some seconds old by the clocks that a *client.Client knows.

@@ -12,6 +12,7 @@ var (
 	LogSegments    = row(shardmap.LogSegmentsLevel, "Raft logs in segment files, which write each value once", "reference/storage.md")
 	OneShard       = row(shardmap.OneShardLevel, "one shard by default, and its larger limits", "operate/sizing.md")
 	Namespaces     = row(shardmap.NamespacesLevel, "etcd namespaces", "develop/etcd.md")
+	CursorTimes    = row(shardmap.CursorTimeLevel, "hiding expired keys on all pages of an HTTP or gRPC listing", "develop/ranges.md")
 
 	SuspectQuarantine = row(shardmap.SuspectQuarantineLevel, "stopping a replica that differs from the majority", "operate/divergence.md#diverged-replicas")
 	CompressedHistory = row(shardmap.CompressedHistoryLevel, "compressing the change history", "operate/history.md#set-how-much-is-kept")

@@ -4,9 +4,11 @@ import (
 	"encoding/base64"
 	"fmt"
 	"hash/crc32"
+	"strconv"
 	"strings"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -14,8 +16,8 @@ import (
 // Cursor is where a scan continues. The zero value is the beginning.
 //
 // Its text is cursorMark, a body, a dot and a checksum. The body is the key in base64, followed by a dot
-// and the token if there is one, and then by consistentSuffix if the scan is consistent. In a scan of a
-// snapshot, snapshotMark and a checksum follow the key instead.
+// and the token if there is one, and then by consistentSuffix if the scan is consistent. The time by
+// which it hides expired keys may precede that suffix, after timeMark. In a scan of a snapshot, snapshotMark and a checksum follow the key instead.
 type Cursor struct {
 	after string // the last key of the previous page
 	// first is the position of the first page, if that was read at a weak level. No later page may
@@ -24,6 +26,9 @@ type Cursor struct {
 	// consistent means that all pages so far show one moment. Its position is then in first too, and
 	// a later page shows the same moment unless it asks for less (RG2).
 	consistent bool
+	// expiredBy is the shard time of that moment, or 0. Without it, a later page would show the keys that had
+	// expired between the last write and the first page.
+	expiredBy uint64
 	// snapshot is a checksum of the token of the snapshot that the first page was read from.
 	snapshot string
 }
@@ -31,6 +36,7 @@ type Cursor struct {
 const (
 	cursorMark       = "c1."
 	consistentSuffix = ".c"
+	timeMark         = ".t-"
 	snapshotMark     = "~"
 )
 
@@ -52,12 +58,24 @@ func parseBody(body string) (c Cursor, ok bool) {
 	rest, snapshot, _ := strings.Cut(body, snapshotMark)
 	key, token, hasToken := strings.Cut(rest, ".")
 	token, consistent := strings.CutSuffix(token, consistentSuffix)
+	token, expiredBy, timeErr := cutTime(token)
 	after, keyErr := base64.RawURLEncoding.Strict().DecodeString(key)
 	first, tokenErr := client.ParseToken(token)
-	if keyErr != nil || tokenErr != nil || len(after) == 0 || hasToken && token == "" {
+	if keyErr != nil || timeErr != nil || tokenErr != nil || len(after) == 0 || hasToken && token == "" {
 		return Cursor{}, false
 	}
-	return Cursor{after: string(after), first: first, consistent: consistent, snapshot: snapshot}, true
+	if expiredBy != 0 {
+		first = clienthooks.WithExpiredBy(first, expiredBy).(client.Token)
+	}
+	return Cursor{after: string(after), first: first, consistent: consistent, expiredBy: expiredBy, snapshot: snapshot}, true
+}
+
+func cutTime(text string) (token string, time uint64, err error) {
+	token, digits, found := strings.Cut(text, timeMark)
+	if found {
+		time, err = strconv.ParseUint(digits, 10, 64)
+	}
+	return token, time, err
 }
 
 func notACursor(text string) error {
@@ -80,6 +98,9 @@ func (c Cursor) body() string {
 	text := base64.RawURLEncoding.EncodeToString([]byte(c.after))
 	if !c.first.IsZero() {
 		text += "." + c.first.String()
+	}
+	if c.expiredBy != 0 {
+		text += timeMark + strconv.FormatUint(c.expiredBy, 10)
 	}
 	if c.consistent {
 		text += consistentSuffix
