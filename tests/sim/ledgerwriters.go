@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/raftstore/group"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -162,7 +163,8 @@ func (a *actor) expire(l *ledger) (string, error) {
 	acknowledged := a.now()
 	l.record(map[string]string{expiringKey: value}, sent, acknowledged)
 	time.Sleep(ttl + shardTimeError)
-	for a.isLocked(expiringKey) { // a transaction that has read the key postpones its expiration
+	// A transaction that has read the key postpones its expiration, and so does a write that a stall holds up (EV1).
+	for a.isLocked(expiringKey) || a.hasStalledWrites(expiringKey) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	l.record(nil, sent+tick(ttl-shardTimeError), a.now())
@@ -183,6 +185,21 @@ func (r *readerScenario) isLocked(key string) bool {
 	for _, srv := range r.cluster.Servers {
 		n := srv.Running()
 		if n != nil && slices.ContainsFunc(n.Store().Groups(), func(g *group.Group) bool { return g.Locks().LockedKeys()[key] }) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasStalledWrites reports whether the leader of a key has had an entry in flight for longer than shardTimeError.
+func (r *readerScenario) hasStalledWrites(key string) bool {
+	stalled := func(g *group.Group) bool {
+		now, leads := g.ShardTime()
+		return leads && g.Record().Arc.Contains(shardmap.SlotOf([]byte(key))) &&
+			g.Writes().ScanTime()+uint64(shardTimeError.Microseconds()) < now
+	}
+	for _, srv := range r.cluster.Servers {
+		if n := srv.Running(); n != nil && slices.ContainsFunc(n.Store().Groups(), stalled) {
 			return true
 		}
 	}
