@@ -116,7 +116,7 @@ func (f *follower) apply(c *collection.NamespaceChange) error {
 		return nil
 	}
 	if c.Events == nil || f.at != (mvcc.Position{Revision: revision}) {
-		_, err := f.catchUp(true)
+		_, err := f.catchUp(!c.Replaces) // after a creation, all events are still on their way
 		return err
 	}
 	prevKV := f.needsPrevKV()
