@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
@@ -30,8 +33,22 @@ type Client struct {
 	// turns let one step of a namespace be in flight. The steps of many waiting writers would otherwise
 	// share a log entry, and stall the shard. Namespaces may share a turn.
 	turns [64]chan struct{}
-	// revisions has an *atomic.Int64 for each name that has been used; see shown.
-	revisions sync.Map
+	// locals has a *local for each name that has been used.
+	locals sync.Map
+}
+
+// local is what this node keeps for one namespace.
+type local struct {
+	shown atomic.Int64 // the highest revision that this client has received
+	share *semaphore.Weighted
+}
+
+func (n Namespace) local() *local {
+	known, found := n.client.locals.Load(n.name)
+	if !found {
+		known, _ = n.client.locals.LoadOrStore(n.name, &local{share: semaphore.NewWeighted(shareBytes)})
+	}
+	return known.(*local)
 }
 
 // New returns a client.
@@ -130,6 +147,13 @@ func (n Namespace) execute(ctx context.Context, r mvcc.Request) (mvcc.Response, 
 		if n.Serializable {
 			op.Level = kvv1.ReadLevel_READ_LEVEL_ANY
 		}
+	}
+	if r.Effect() == mvcc.Adds {
+		release, err := n.awaitShare(ctx, len(op.Value))
+		if err != nil {
+			return mvcc.Response{}, err
+		}
+		defer release()
 	}
 	answer := n.client.executor.Do(access.Checked(ctx), []*kvv1.Operation{op}, executor.Mode{Memory: n.Memory, Spread: n.Spread})[0]
 	if answer.Error != nil {

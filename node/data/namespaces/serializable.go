@@ -3,22 +3,12 @@ package namespaces
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 
 	"github.com/ringfort/ringfort/internal/mvcc"
 )
 
 // An etcd member answers a write only after it has applied it, so the revisions that one endpoint shows never
 // go back. Here another replica may have answered the write, so a node remembers the revisions that it has shown.
-
-// shown returns the highest revision of the namespace that this client has received.
-func (n Namespace) shown() *atomic.Int64 {
-	known, found := n.client.revisions.Load(n.name)
-	if !found {
-		known, _ = n.client.revisions.LoadOrStore(n.name, new(atomic.Int64))
-	}
-	return known.(*atomic.Int64)
-}
 
 // send runs one command.
 func (n Namespace) send(ctx context.Context, r mvcc.Request) (res mvcc.Response, err error) {
@@ -31,7 +21,7 @@ func (n Namespace) send(ctx context.Context, r mvcc.Request) (res mvcc.Response,
 	if err != nil {
 		return res, err
 	}
-	shown := n.shown()
+	shown := &n.local().shown
 	for known := shown.Load(); known < res.Revision && !shown.CompareAndSwap(known, res.Revision); {
 		known = shown.Load()
 	}
@@ -40,7 +30,7 @@ func (n Namespace) send(ctx context.Context, r mvcc.Request) (res mvcc.Response,
 
 // readSerializable reads again linearizably if the replica is behind. A refusal does not tell whether it is.
 func (n Namespace) readSerializable(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
-	least := n.shown().Load()
+	least := n.local().shown.Load()
 	res, err := n.execute(ctx, r)
 	_, refused := errors.AsType[mvcc.Refusal](err)
 	if least == 0 || res.Revision >= least || err != nil && !refused {
@@ -49,7 +39,7 @@ func (n Namespace) readSerializable(ctx context.Context, r mvcc.Request) (mvcc.R
 	n.Serializable = false
 	res, err = n.execute(ctx, r)
 	if err == nil && res.Revision < least { // the namespace has been created again, or is still deleting
-		n.shown().CompareAndSwap(least, res.Revision)
+		n.local().shown.CompareAndSwap(least, res.Revision)
 	}
 	return res, err
 }
