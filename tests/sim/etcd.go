@@ -35,7 +35,7 @@ const etcdSettleTime = 20 * time.Second
 func newEtcdPlan(seed uint64) Plan {
 	rng := rand.New(rand.NewPCG(seed, 0xe7cd))
 	p := Plan{
-		Seed: seed, Nodes: []int{3, 4, 4}[rng.IntN(3)], Shards: 1, Clients: 1, Sluggish: -1, Length: 9 * time.Second,
+		Seed: seed, Nodes: []int{3, 4, 4}[rng.IntN(3)], Shards: 1, Clients: 1, Sluggish: -1, Length: 12 * time.Second,
 		NoMirrors: true, NoProbes: true, SplitPause: time.Second, ApplyDelay: 10 * time.Millisecond, LeaderLeases: rng.IntN(4) == 0,
 		Storage:    storagePlan{TinyLogs: rng.IntN(2) == 0},
 		Namespaces: []string{database.DefaultNamespace, fmt.Sprint("tenant-", seed)},
