@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/internal/platform"
 )
 
-// This file feeds the health record of a node, and acts on it (ADR 0100).
+// This file feeds the health record of a node, and acts on it (docs/design/failures.md).
 
 // grade is the node's grade. A connection that takes no calls counts as silent.
 func (n *conn) grade(now instant) health.Grade {

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file closes the connections that the client does not use (ADR 0037). One stays open, on which
+// This file closes the connections that the client does not use (docs/design/control-plane.md). One stays open, on which
 // an idle client hears of new nodes before all those that it knows are gone.
 
 const (

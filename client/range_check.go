@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file asks a node to check ranges (ADR 0093).
+// This file asks a node to check ranges (docs/design/snapshots.md).
 
 const (
 	verdictUnchanged = kvv1.CheckVerdict_CHECK_VERDICT_UNCHANGED

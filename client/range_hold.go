@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/keyrange"
 )
 
-// This file asks a node to hold ranges (ADR 0093).
+// This file asks a node to hold ranges (docs/design/snapshots.md).
 
 const (
 	// maxHold is how long the nodes keep a hold.

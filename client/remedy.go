@@ -7,7 +7,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 )
 
-// This file is the one policy for contention: what Update and View do after a conflict (ADR 0107).
+// This file is the one policy for contention: what Update and View do after a conflict (docs/design/snapshots.md).
 
 // remedy is what precedes the next run of a function.
 type remedy uint8

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file asks nodes for the shard map and for leaders (ADR 0037). A node announces only that the
+// This file asks nodes for the shard map and for leaders (docs/design/control-plane.md). A node announces only that the
 // layout has changed, meaning the nodes, the slot ranges or the cluster version. A client learns of
 // a move from a redirect, and asks for the map if that does not help.
 

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/spread"
 )
 
-// This file sends linearizable gets to followers while their leader is busy (ADR 0118).
+// This file sends linearizable gets to followers while their leader is busy (docs/design/reads.md).
 
 // spreadTimeLeft is the least time that a call must have to be spread. A follower in trouble can keep it
 // for about half a second, and the leader must still be able to answer afterwards (R7).

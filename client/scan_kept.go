@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file finds and releases the snapshots that nodes keep for a reader (ADR 0104).
+// This file finds and releases the snapshots that nodes keep for a reader (docs/design/snapshots.md).
 
 const (
 	// nodePrefixBytes of a node's ID keep a token short. The wrong node would only lack the snapshot.

@@ -212,7 +212,7 @@ const (
 
 // merger is what a scan by key needs beside its sources. Two thirds of its streams stay
 // open until their source is read to its end, which is then one snapshot. If there are more
-// sources than that, the others take turns, a batch at a time: see docs/adr/0005.
+// sources than that, the others take turns, a batch at a time: see docs/design/reads.md.
 type merger struct {
 	merging     bool
 	streams     int           // how many may be open at a time

@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/client/internal/spread"
 )
 
-// This file sends the scans of one shard to followers while their leader is busy (ADR 0118). A follower
+// This file sends the scans of one shard to followers while their leader is busy (docs/design/reads.md). A follower
 // serves them as it does in a scan of several shards.
 
 // scanSpreadTimeLeft is spreadTimeLeft for a scan, which may wait for a poll and then for the replica.

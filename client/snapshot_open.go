@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file opens kept snapshots that show one moment (ADR 0104).
+// This file opens kept snapshots that show one moment (docs/design/snapshots.md).
 
 // errRangeChanged ends a try to open snapshots. Another try may succeed.
 var errRangeChanged = errors.New("the keys have changed")

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// This file keeps a read with the only node that has its snapshot (RG7, ADR 0107).
+// This file keeps a read with the only node that has its snapshot (RG7, docs/design/snapshots.md).
 
 const (
 	// A consistent scan waits between minScanSilence and maxScanSilence for a silent node, as its deadline

@@ -198,7 +198,7 @@ func bounded(ranges []versionRange, most int) []versionRange {
 // a node's ID, the snapshot's ID, a count, and count x (slots passed over, slots). All numbers are uvars.
 //
 // In a tokenPosition from a consistent scan, count has one more byte than it needs. Every release reads
-// that as the same number, whereas releases before 0.7.0 refuse any new kind or field (ADR 0107).
+// that as the same number, whereas releases before 0.7.0 refuse any new kind or field (docs/design/snapshots.md).
 const (
 	tokenFormat     = 1
 	tokenSession    = 0

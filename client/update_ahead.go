@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// This file fetches the gets and scans of the last run at once, before a function runs again (ADR 0107).
+// This file fetches the gets and scans of the last run at once, before a function runs again (docs/design/snapshots.md).
 // The results are used only if they held at one moment, which then is that of the run.
 //
 // A hold lasts for a second, so a function that spends longer than that on round trips could never commit

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file lets a transaction return only values that existed together (RG9, ADR 0107).
+// This file lets a transaction return only values that existed together (RG9, docs/design/snapshots.md).
 //
 // All its reads so far held at one moment. A new read joins that moment if its keys have not been written
 // since before it. Otherwise the moment moves to that of the new read, if the earlier reads are unchanged.

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file bounds the ranges of a transaction, whatever the number of shards (ADR 0109).
+// This file bounds the ranges of a transaction, whatever the number of shards (docs/design/snapshots.md).
 
 const (
 	maxCheckedRanges = 8192

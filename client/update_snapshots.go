@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file runs a function on kept snapshots, where no writer can end its reads (ADR 0104). A View then
+// This file runs a function on kept snapshots, where no writer can end its reads (docs/design/snapshots.md). A View then
 // succeeds. An Update gets as far as its commit, and so learns which keys it must keep other writers from.
 
 const (

@@ -88,7 +88,7 @@ func showOneMoment(calls []call) bool {
 }
 
 // commonVersion returns the version at which one shard has had the states of all answered gets. None of the
-// keys may have been locked, or the version could lack a transaction that is ordered before it (ADR 0093).
+// keys may have been locked, or the version could lack a transaction that is ordered before it (docs/design/snapshots.md).
 func commonVersion(calls []call) (slots shardmap.Arc, version uint64, ok bool) {
 	for i := range calls {
 		c := &calls[i]

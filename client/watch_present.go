@@ -9,7 +9,7 @@ import (
 )
 
 // The present of a watch is the position at which another watch of its keys would start from now. It
-// covers every acknowledged write, and stays valid through splits and merges like any token (ADR 0088).
+// covers every acknowledged write, and stays valid through splits and merges like any token (docs/design/watches.md).
 
 // pollBackoff spaces out the polls for positions.
 var pollBackoff = backoff.Policy{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}

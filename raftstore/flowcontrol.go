@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file connects a store to package flow, which has the rules (ADR 0033).
+// This file connects a store to package flow, which has the rules (docs/design/overload.md).
 
 func (s *Store) distributeBudget() {
 	groups := s.Groups()

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/storage/truncation"
 )
 
-// This file has the limits that depend on the size of the memtables (ADR 0097).
+// This file has the limits that depend on the size of the memtables (docs/design/storage.md).
 
 const (
 	defaultMemTableBytes = 64 << 20

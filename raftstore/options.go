@@ -99,7 +99,7 @@ type Options struct {
 	// MaxOpenTables bounds the tables that both databases keep open. Default 1024.
 	MaxOpenTables int
 	// MemTableBytes is the size of one state memtable. Default 64 MiB. On a large node, this default
-	// and those of FlushBytes, FlushInterval and MaxLogBytes are higher (ADR 0097).
+	// and those of FlushBytes, FlushInterval and MaxLogBytes are higher (docs/design/storage.md).
 	MemTableBytes uint64
 	// ReadWorkers execute confirmed reads, and mostly wait for the disk. Default 32, or four
 	// per processor if that is more.

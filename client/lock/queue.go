@@ -18,7 +18,7 @@ const (
 	queueTimeout = 3 * time.Second
 )
 
-// queue orders the clients that wait for one lock (ADR 0090). Each has an ephemeral key, its entry.
+// queue orders the clients that wait for one lock (docs/design/locks.md). Each has an ephemeral key, its entry.
 // The queue only says who should try next. Mutual exclusion rests on the lock's key alone.
 type queue struct {
 	client       *client.Client

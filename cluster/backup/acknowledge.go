@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// This file has the objects by which a primary shows what it has seen in its location (ADR 0111). They
+// This file has the objects by which a primary shows what it has seen in its location (docs/design/standby.md). They
 // never appear in answer to a write to a one-way copy of the location.
 
 const (

@@ -7,7 +7,7 @@ import (
 )
 
 // This file handles versions that are ahead of the time, as they are for good once the only clock of a
-// cluster, or a majority, has been ahead. Only its segment then tells when a change was made (ADR 0080).
+// cluster, or a majority, has been ahead. Only its segment then tells when a change was made (docs/design/backups.md).
 
 // dateRecording finds out when the segments of one timeline were written. Those from before their
 // writer's clock was set back no longer cover any time, so the next segment does.

@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// This file lets a location decide which site is the primary (ADR 0102).
+// This file lets a location decide which site is the primary (docs/design/standby.md).
 
 // decisionPrefix sorts after noticePrefix, so one short listing finds both.
 const decisionPrefix = "role-"

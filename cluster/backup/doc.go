@@ -25,17 +25,17 @@
 // A cluster of more than a tebibyte has too many packs for one manifest, and for one listing. Its
 // packs lie in one directory per slot, and the manifest names one index per slot, which lists them.
 // Every command handles a few such directories at a time. Indexes are stored like packs, so
-// retention and the history of changes do not tell the two formats apart (ADR 0036).
+// retention and the history of changes do not tell the two formats apart (docs/design/backups.md).
 //
 // # Clocks
 //
 // Times come from a Clock, which follows a majority of the nodes' clocks. Those that a single clock has
-// written are corrected by positions whenever they are read (redate, ADR 0080).
+// written are corrected by positions whenever they are read (redate, docs/design/backups.md).
 //
 // # Schedules
 //
 // Nodes run Create, Follow and Expire for a schedule (package node/backup/backupjob). Their packs are salted,
-// and are recognized by their keys and versions as encrypted ones are (ADR 0040).
+// and are recognized by their keys and versions as encrypted ones are (docs/design/backups.md).
 //
 // # Ephemeral keys
 //
@@ -57,7 +57,7 @@
 // (history). Listing, verifying, pruning, following and restoring all use this definition.
 //
 // A survey applies it to all backups in one pass. A restore applies it to an excerpt of the segments, and an
-// audit to the newest backup, unless the others could change the result (ADR 0122).
+// audit to the newest backup, unless the others could change the result (docs/design/backups.md).
 //
 // # Goroutines
 //

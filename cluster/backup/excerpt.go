@@ -10,7 +10,7 @@ import (
 )
 
 // An excerpt is a history with all backups, but only the segments from one of them up to some time. A
-// restore uses it if the other segments cannot change the result, and otherwise reads them all (ADR 0122).
+// restore uses it if the other segments cannot change the result, and otherwise reads them all (docs/design/backups.md).
 type excerpt struct {
 	*History
 	base *Manifest

@@ -9,7 +9,7 @@ import (
 )
 
 // This file has the list of a recording's newest segments. A directory can only be read whole, so a standby
-// would otherwise read the name of every retained segment at each poll. The list is only a hint (ADR 0122).
+// would otherwise read the name of every retained segment at each poll. The list is only a hint (docs/design/backups.md).
 
 const (
 	NewestPrefix = "newest/"

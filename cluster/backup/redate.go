@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 )
 
-// This file corrects, in memory, the times that one wrong clock has written to a location (ADR 0080).
+// This file corrects, in memory, the times that one wrong clock has written to a location (docs/design/backups.md).
 // The evidence is the versions, which are shard time, and the times at which the store received the objects.
 
 // storeApart is how far a store's times may be from the cluster's. Some stores round them to 2 s.

@@ -11,7 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// This file has what a primary and its standby tell each other through the location (ADR 0098).
+// This file has what a primary and its standby tell each other through the location (docs/design/standby.md).
 
 // SiteInfo describes the cluster that has written a segment.
 type SiteInfo struct {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This file has the location's part in the optional lease of a primary (ADR 0112).
+// This file has the location's part in the optional lease of a primary (docs/design/standby.md).
 
 // The bounds of a lease. The shortest one outlasts the loss of the node that looks at the location.
 const (

@@ -15,7 +15,7 @@ type reach struct {
 }
 
 // A walker finds the end of the chain that history.walk builds, for many backups at about the cost of one
-// (ADR 0122). It passes over the stretches that a chain has already or cannot reach. A chain that enters a stretch
+// (docs/design/backups.md). It passes over the stretches that a chain has already or cannot reach. A chain that enters a stretch
 // at the same position as an earlier one ends like that one.
 type walker struct {
 	h      *History

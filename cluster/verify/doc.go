@@ -7,7 +7,7 @@
 // entry does follows from the entries alone.
 //
 // It does so for one slot range at a time, so that no
-// replica keeps a view for long (ADR 0036). A [Pass] chains the ranges of a shard.
+// replica keeps a view for long (docs/design/backups.md). A [Pass] chains the ranges of a shard.
 //
 // It does not say which replica is right, only which are alike, and not which
 // keys differ. It changes no data.

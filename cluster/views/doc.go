@@ -4,7 +4,7 @@
 // A node's [View] is its response to the ClusterStatus RPC. If that has gaps, [Network.Survey] asks
 // other nodes and merges their views. [Network.Confirm] takes a survey before a destructive
 // operation, and refuses if the result contradicts the operation's [Premise]. kvctl does both over
-// its own connections, and a node over those to its peers. ADR 0021 explains the design.
+// its own connections, and a node over those to its peers. docs/design/failures.md explains the design.
 //
 // # Invariants
 //

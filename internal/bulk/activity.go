@@ -17,7 +17,7 @@ const (
 // Activity records when a node was serving clients. It measures time instead of requests, so a client
 // that bulk work has slowed down still counts fully. The zero value is ready for concurrent use.
 type Activity struct {
-	// Reads and Writes show a repair how much it delays the clients (ADR 0125).
+	// Reads and Writes show a repair how much it delays the clients (docs/design/control-plane.md).
 	Reads, Writes Tally
 
 	served [ticks]atomic.Uint64 // a ring with the numbers of the ticks in which a request was open

@@ -1,4 +1,4 @@
-// Package bulk makes a node's background work yield to its clients (ADR 0103).
+// Package bulk makes a node's background work yield to its clients (docs/design/overload.md).
 //
 // Each node records in an [Activity] when it serves requests, leaving out those with the [Header]. From
 // that, its [Budget] computes one pressure, and tells each kind of [Work] what it may take. Work follows

@@ -168,7 +168,7 @@ func (s *Set) VerifyOwn(host string, now time.Time) error {
 }
 
 // fullRecords keeps TLS from cutting the first messages of a connection into small records. An echo test
-// would then fill no jumbo frame, and miss an MTU black hole (ADR 0110).
+// would then fill no jumbo frame, and miss an MTU black hole (docs/design/failures.md).
 const fullRecords = true
 
 // Server is the configuration of one side that is dialled: it shows the set's certificate,

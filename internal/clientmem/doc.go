@@ -1,5 +1,5 @@
 // Package clientmem bounds the memory that a node holds for its clients, on all ports together.
-// ADR 0025 has the reasons for its rules.
+// docs/design/overload.md has the reasons for its rules.
 //
 // A [Pool] counts the bytes against --max-client-memory. An [Account] is the part of one request or
 // buffer. A [Wait] limits how long a client may keep such memory by being slow. Package kvserver/grpcmem applies

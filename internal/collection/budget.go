@@ -17,12 +17,12 @@ const (
 	elementOverhead = 32  // added to the bytes of each element
 )
 
-// The limits of one element ensure that it can always be read, moved and restored (ADR 0065).
+// The limits of one element ensure that it can always be read, moved and restored (docs/design/collections.md).
 const (
 	// MaxElementBytes bounds its name and value. It fits a log entry together with the rest of a page.
 	MaxElementBytes = 14 << 20
 	// MaxNameBytes bounds a field or member, which the transaction that moves it has twice. Under Rules6,
-	// sorted sets are exempt, because job queues move the elements of lists into them (ADR 0091).
+	// sorted sets are exempt, because job queues move the elements of lists into them (docs/design/collections.md).
 	MaxNameBytes = MaxElementBytes / 2
 	// MaxPopBytes bounds the reply of a write. It has room for any element or page.
 	MaxPopBytes = MaxElementBytes + 1<<20

@@ -1,10 +1,10 @@
 // Package collection implements hashes, lists, sets, sorted sets and streams on an ordered store of
-// records. The state machine, reads, MULTI and scripts all run commands through it. ADR 0045 has the design.
+// records. The state machine, reads, MULTI and scripts all run commands through it. docs/design/collections.md has the design.
 //
 // A collection is a [Head], which is stored as the value of its key, and one record per element. [Open]
 // combines the two, and [Collection.Run] runs a [Command]. Changes stay in memory until the caller takes
 // them, as records for the store or as a [Patch] for watches and backups. A small hash or set has its
-// elements in the head instead (ADR 0066).
+// elements in the head instead (docs/design/collections.md).
 //
 // Commands have the names, arguments and replies of Redis 7.0, without the key. Each type has one file.
 // Commands on several keys are composed from these by package command of the Redis port. An etcd namespace

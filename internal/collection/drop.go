@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// This file deletes spans of records without visiting them (ADR 0064).
+// This file deletes spans of records without visiting them (docs/design/collections.md).
 
 // dropSteps is the cost of a range deletion. Each earlier one in the same overlay adds accessSteps, because
 // every read has to pass them all.

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// This file maps the consumer groups of a stream to records (ADR 0067). G is the digest of a group's name.
+// This file maps the consumer groups of a stream to records (docs/design/collections.md). G is the digest of a group's name.
 //
 //	4 | name                   a group
 //	5 | G | 0 | name           a consumer, whose serial number is unique in the stream

@@ -2,7 +2,7 @@ package collection
 
 import "math"
 
-// Delivering, claiming and acknowledging count as removals, so consumers can drain a full disk (ADR 0067).
+// Delivering, claiming and acknowledging count as removals, so consumers can drain a full disk (docs/design/collections.md).
 var groupCommands = []*Spec{
 	{"xgroup|create", -4, Adds | Since5, Stream, xgroupCreate},
 	{"xgroup|setid", -4, Adds | Since5, Stream, xgroupSetID},

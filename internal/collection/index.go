@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection/counttree"
 )
 
-// This file has the stored form of the rank index (ADR 0063). It divides the order of a list, sorted set
+// This file has the stored form of the rank index (docs/design/collections.md). It divides the order of a list, sorted set
 // or stream into segments, and counts the elements of each:
 //
 //	| front | the segments of the tree | back |

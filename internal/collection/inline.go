@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file keeps the elements of a small hash or set in its head (ADR 0066). The section is their names and
+// This file keeps the elements of a small hash or set in its head (docs/design/collections.md). The section is their names and
 // values with their lengths, in the order of insertion. Such a collection has no records, and therefore no
 // ID. Once it exceeds a limit, it moves to records and stays there.
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/internal/mvcc"
 )
 
-// This file stores an etcd namespace as a collection (ADR 0132). The head has its state, and its elements
+// This file stores an etcd namespace as a collection (docs/design/namespaces.md). The head has its state, and its elements
 // are the records of package mvcc, unchanged. In a patch, one more element has the state. Only the live
 // records, which are in elementSpace, have a Count and ranks.
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file has what a shard does for commands that run elsewhere first (ADR 0048).
+// This file has what a shard does for commands that run elsewhere first (docs/design/scripts.md).
 
 var (
 	recordsSpec = &Spec{"records", -5, 0, None, readRecords}

@@ -2,7 +2,7 @@ package collection
 
 // A rename within a slot is two adjacent commands of a transaction, the first on its source and the second on
 // its destination. Each names one key, so locks, leases and permissions need no special case. The state machine
-// runs the pair itself, since it changes no element (ADR 0065).
+// runs the pair itself, since it changes no element (docs/design/collections.md).
 var (
 	RenameFrom = &Spec{"renamefrom", 2, Removes | Since5, None, unpaired}
 	// RenameTo has the reply of RENAME, and RenameToNew that of RENAMENX.

@@ -17,7 +17,7 @@ const NewestRules = Rules6
 const defaultValueBytes = 1 << 20
 
 // ValueLimitFor returns the lowest max-value-bytes that admits an element of some size. Under Rules5, that
-// setting applies to elements only if it is below its default (ADR 0065).
+// setting applies to elements only if it is below its default (docs/design/collections.md).
 func (r Rules) ValueLimitFor(elementBytes int) int {
 	if r < Rules5 {
 		return elementBytes

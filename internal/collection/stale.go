@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// This file finishes large removals from sorted sets (ADR 0064). A range deletion takes members out of the
+// This file finishes large removals from sorted sets (docs/design/collections.md). A range deletion takes members out of the
 // order, but their other records are scattered by digest. Such a record is stale: commands ignore it, and a
 // purge deletes it later.
 

@@ -1,5 +1,5 @@
 // Package database maps the keys of databases 0 to 15 into the one key space that shards store
-// (ADR 0046).
+// (docs/design/ports.md).
 //
 // A stored key is the prefix of its database followed by the key. Database 0 needs no prefix, except for
 // the keys that begin with [Marker], as all prefixes do. The port that receives a request translates

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Namespaces is the database whose keys hold the etcd namespaces (ADR 0132). No client can select it, and
+// Namespaces is the database whose keys hold the etcd namespaces (docs/design/namespaces.md). No client can select it, and
 // it is not one of the first Count, so scans, watches and flushes meet it only with All.
 const Namespaces = Count
 

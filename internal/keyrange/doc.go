@@ -1,2 +1,2 @@
-// Package keyrange defines the key ranges that checks, holds and transactions name (ADR 0093).
+// Package keyrange defines the key ranges that checks, holds and transactions name (docs/design/snapshots.md).
 package keyrange

@@ -1,4 +1,4 @@
-// Package linkhealth rates a node's link to a peer by its recent failures and round trips (ADR 0110).
+// Package linkhealth rates a node's link to a peer by its recent failures and round trips (docs/design/failures.md).
 //
 // The transport keeps one [Record] for each peer, and tells it what happens on the control stream. In
 // return, [Record.Tick] asks for pings and echo tests. Leadership, forwarding, repair, the probes, the

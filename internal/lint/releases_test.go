@@ -33,7 +33,7 @@ func namedVersions(text string, releases []string) []string {
 	return names
 }
 
-// The guides describe the current product. ADRs and generated pages are exempt.
+// The guides describe the current product. Design notes and generated pages are exempt.
 func TestOnlyTheUpgradePageNamesOldReleases(t *testing.T) {
 	tree := os.DirFS("../..")
 	table, err := fs.ReadFile(tree, upgradePage)
@@ -50,7 +50,7 @@ func TestOnlyTheUpgradePageNamesOldReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := strings.Join(lines, "\n")
-		historical := page == upgradePage || page == versionsPage || page == "CHANGELOG.md" || path.Dir(page) == "docs/adr"
+		historical := page == upgradePage || page == versionsPage || page == "CHANGELOG.md" || path.Dir(page) == "docs/design"
 		if historical || strings.Contains(text, "<!-- Generated") {
 			continue
 		}

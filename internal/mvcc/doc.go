@@ -1,5 +1,5 @@
 // Package mvcc is the store of one etcd namespace: keys with their earlier revisions, transactions,
-// leases and compaction, as etcd 3.7 defines them. ADR 0132 has the design.
+// leases and compaction, as etcd 3.7 defines them. docs/design/namespaces.md has the design.
 //
 // A namespace is a small [State] and an ordered set of [Records], whose layout is in records.go. Package
 // collection stores both as one collection, and calls [Run] for each [Request]: in the apply loop for a

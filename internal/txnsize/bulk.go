@@ -7,7 +7,7 @@ import (
 )
 
 // A transaction with commands on collections has higher limits. Job queues work
-// off a backlog in one script, which their users cannot divide (ADR 0065). Replicas enforce both limits when
+// off a backlog in one script, which their users cannot divide (docs/design/collections.md). Replicas enforce both limits when
 // they decode an entry.
 const (
 	// MaxBulkParts bounds its memory.

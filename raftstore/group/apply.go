@@ -292,7 +292,7 @@ func (g *Group) appliedIndex() uint64 {
 func (g *Group) publish() { g.applied.Publish(g.machine) }
 
 // Snapshot implements raft.FSM. The store never asks Raft for a snapshot: see
-// ADR 0003.
+// docs/design/replication.md.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return nil, kverr.New(kverr.Internal, "shard %d: snapshots are not taken through raft", f.shard)
 }

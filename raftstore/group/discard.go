@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides when a history that a repair gives up has ended (rule V1, ADR 0022).
+// This file decides when a history that a repair gives up has ended (rule V1, docs/design/repair.md).
 
 // discardTimeout is how long a leader waits for its Discard, which Raft may drop without notice.
 const discardTimeout = 5 * time.Second

@@ -42,7 +42,7 @@ type MemberChange struct {
 // All nodes of the shard must run a build that takes a record's members from the
 // configuration; 29ead54 leaves them as they were.
 //
-// Raft's future is not waited for, since it may never resolve (ADR 0002); what counts is
+// Raft's future is not waited for, since it may never resolve (docs/design/replication.md); what counts is
 // the record, which follows the configuration.
 func (g *Group) ChangeMembers(ctx context.Context, c MemberChange) (shardmap.Record, error) {
 	t := g.role.Leadership()

@@ -1,5 +1,5 @@
 // Package history keeps the changes of a node's replicas in append-only files, from which watches
-// resume. ADR 0069 has the design and the rules HF1 to HF3.
+// resume. docs/design/watches.md has the design and the rules HF1 to HF3.
 //
 // A file holds every change of one [Span]. The package knows nothing of shards: a split, a merge or
 // a snapshot shows only as a span that does not continue the previous one, and starts another file.

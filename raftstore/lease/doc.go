@@ -5,7 +5,7 @@
 // callback for each key that it caches. Both are kept in the [Table] of the shard's current
 // leadership. Only the list of leased key prefixes is replicated.
 //
-// ADR 0018 has the safety argument.
+// docs/design/caches.md has the safety argument.
 //
 // # Invariants
 //

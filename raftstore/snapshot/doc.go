@@ -12,14 +12,14 @@
 // Raft's leader lists the one snapshot that the durable state amounts to and opens
 // it: Store.Open answers an Outgoing. For each attempt the transport chooses a View, on this
 // node or another, and has the Outgoing adopt it. Views keeps those of a node, so that they
-// outlive connections and leaderships (ADR 0035). A view is a ShardSnapshot, whose position and
+// outlive connections and leaderships (docs/design/replication.md). A view is a ShardSnapshot, whose position and
 // configuration are those that it holds itself. Stream builds tables as it goes and hands them over
 // in small pieces. On the other node the pieces arrive at an Incoming, which writes them
 // into a directory of its own. When all of it is synced and verified the receiver's raft
 // is given a Descriptor instead of the data; it comes back in the state machine's
 // Restore, where ReadDescriptor and Staging.Take make file names of it.
 //
-// A Seed fills a staging from the records of a backup instead (ADR 0094).
+// A Seed fills a staging from the records of a backup instead (docs/design/restores.md).
 //
 // # What the owner does
 //

@@ -6,7 +6,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file applies the steps of a transaction over two shards whose second shard decides (ADR 0042).
+// This file applies the steps of a transaction over two shards whose second shard decides (docs/design/transactions.md).
 
 // Writes reports whether a leaf with this answer changes its key.
 func (o *Op) Writes(answer *Leaf) bool {

@@ -4,7 +4,7 @@ import "encoding/binary"
 
 // Discard is a log entry of its own that ends a competing history of the shard: the writes that a
 // quorum recovery gives up, or those of a diverged replica. It takes a version above all that the
-// other history can have issued, and changes no key (rule V1, ADR 0022). It only makes the etcd
+// other history can have issued, and changes no key (rule V1, docs/design/repair.md). It only makes the etcd
 // namespaces raise their revisions.
 type Discard struct {
 	// ShardTime is a time in µs by which the other history had ended.

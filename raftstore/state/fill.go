@@ -2,7 +2,7 @@ package state
 
 import "time"
 
-// This file measures how full the request table is, so that its shard can be split in time (ADR 0106).
+// This file measures how full the request table is, so that its shard can be split in time (docs/design/sharding.md).
 
 // overdueMicros is far longer than an expired result stays in a shard that is being written to.
 const overdueMicros = uint64(30 * time.Second / time.Microsecond)

@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// This file detects an identifier that is reused for another write (ADR 0057).
+// This file detects an identifier that is reused for another write (docs/design/exactly-once.md).
 
 // Fingerprint supplies what a request's number leaves out:
 //

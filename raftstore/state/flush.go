@@ -10,7 +10,7 @@ import (
 )
 
 // This file locks and empties whole databases, as a shard's part of a flush. Package txn runs the flush
-// as a transaction (ADR 0127).
+// as a transaction (docs/design/transactions.md).
 
 // Databases is a set of databases, with one bit for each.
 type Databases uint16

@@ -8,7 +8,7 @@ import (
 )
 
 // This file measures what an operation does to the size of the data, so that a leader that is low on
-// disk space can admit it by its effect (ADR 0051).
+// disk space can admit it by its effect (docs/design/overload.md).
 
 // takeAllowance is how much an operation may add when it takes a job from a queue. Libraries then store
 // a lock, an event and some timestamps. It is part of the log format.

@@ -7,7 +7,7 @@ import (
 )
 
 // LeaseSwitch is a log entry of its own that tells later leaders whether a predecessor may hold a
-// leader lease (ADR 0041).
+// leader lease (docs/design/reads.md).
 type LeaseSwitch struct {
 	Term uint64 // in which the proposer led; the entry has no effect in another
 	ID   uint64 // lets the proposer recognize the entry

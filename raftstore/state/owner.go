@@ -6,7 +6,7 @@ import (
 	"iter"
 )
 
-// This file keeps apart the users who send the same client ID (ADR 0024).
+// This file keeps apart the users who send the same client ID (docs/design/exactly-once.md).
 
 // Owner is the user to whom a request ID belongs. Requests of different owners never meet in the
 // request table. A request of NoOwner meets those of every owner, because it may be another attempt of

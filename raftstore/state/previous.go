@@ -11,7 +11,7 @@ import (
 )
 
 // This file gives changes their previous values. Each entry names the prefixes for which it does so, and a
-// shard stores nothing about them (ADR 0072).
+// shard stores nothing about them (docs/design/watches.md).
 
 const (
 	// MaxPreviousBytes bounds the previous values of one entry. The first that does not fit, and all after

@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file removes the stale records of collections that still exist (ADR 0064). Such a collection has a
+// This file removes the stale records of collections that still exist (docs/design/collections.md). Such a collection has a
 // marker, like a deleted one, and each OpReclaim is a step of its purge.
 
 // notePurge writes the marker of a collection that has just begun to need a purge under its key.

@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file builds the rank index of a collection that was written under Rules4 (ADR 0063).
+// This file builds the rank index of a collection that was written under Rules4 (docs/design/collections.md).
 
 // AwaitedRanks returns the keys for which commands of the last entry were Unindexed. They alias the entry.
 func (m *Machine) AwaitedRanks() [][]byte { return m.unranked }

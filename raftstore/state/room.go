@@ -3,7 +3,7 @@ package state
 import "github.com/ringfort/ringfort/shardmap"
 
 // This file scales the bounds of a shard's tables with its slots, so that a cluster has about the same
-// room in any small number of shards (ADR 0130).
+// room in any small number of shards (docs/design/sharding.md).
 
 // Room is the factor of the bounds of a shard's ephemeral keys and request table, in units of which
 // shardmap.Slots make 1. The bounds decide what is applied, so it is an integer.

@@ -10,7 +10,7 @@ import (
 )
 
 // This file divides a branch into sections, which commit together but appear in the history as consecutive
-// transactions (ADR 0062). A client marks where each begins. A shard or an intent has only some of the leaves,
+// transactions (docs/design/ports.md). A client marks where each begins. A shard or an intent has only some of the leaves,
 // so in the steps of two-phase commit each leaf has the number of its section instead.
 
 // sectionAfter returns the section of a leaf, given that of the one before it.

@@ -1,6 +1,6 @@
 package state
 
-// This file keeps one user from filling a table that all users of a shard share (UL6, ADR 0059).
+// This file keeps one user from filling a table that all users of a shard share (UL6, docs/design/users.md).
 
 // exceeds reports whether a table would be over a bound with total units, of which one user has own.
 //

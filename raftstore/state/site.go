@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// SiteMode says whose writes a shard applies (ADR 0098).
+// SiteMode says whose writes a shard applies (docs/design/standby.md).
 type SiteMode uint8
 
 // The modes. The numbers are on disk.

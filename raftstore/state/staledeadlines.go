@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file removes the entries that plain puts and deletes leave in the expiration index (ADR 0084).
+// This file removes the entries that plain puts and deletes leave in the expiration index (docs/design/exactly-once.md).
 
 // Unindex returns the operation that removes earlier expiration times of a key from the index.
 // Its value is the times as u64 BE.

@@ -37,7 +37,7 @@ const (
 	StepInquire StepKind = 7
 )
 
-// The steps of the shorter protocols (ADR 0042).
+// The steps of the shorter protocols (docs/design/transactions.md).
 const (
 	// StepTryBegin is a StepBegin that runs alongside the prepares. Its verdict is Aborted if a key is
 	// locked or the shard's fence is not Fence.
@@ -59,7 +59,7 @@ const (
 )
 
 // StepBeginLocked is a StepBegin that takes locks and writes a record even without Parts, so that ranges
-// can be checked before the commit (ADR 0093).
+// can be checked before the commit (docs/design/snapshots.md).
 const StepBeginLocked StepKind = 14
 
 // The steps that prepare a flush, which need shardmap.FlushLevel. Their verdict is Aborted if another flush

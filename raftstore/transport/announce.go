@@ -10,7 +10,7 @@ import (
 )
 
 // Raft tells a follower of a commit with the next append, which a quiet shard sends after 100 to 200 ms.
-// This file sends that append early to followers that have readers (ADR 0062).
+// This file sends that append early to followers that have readers (docs/design/ports.md).
 
 const (
 	// announceFor is how long a follower is assumed to have readers after it has asked for a read index.

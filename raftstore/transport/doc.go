@@ -50,7 +50,7 @@
 // when all are kept; then gives raft a descriptor through Consumer, as any RPC, and
 // returns raft's answer: raft's main loop stands still only for the install itself.
 // The leader first asks which view the receiver has files of, and may leave
-// the files to another replica, from which the receiver fetches them (ADR 0035). The owner registers
+// the files to another replica, from which the receiver fetches them (docs/design/replication.md). The owner registers
 // SnapshotService and sets OnSnapshotViews for that.
 // Failures:
 //

@@ -9,7 +9,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 )
 
-// This file lets a follower decline entries, or store them without applying them yet (ADR 0054).
+// This file lets a follower decline entries, or store them without applying them yet (docs/design/overload.md).
 
 // yieldTimeouts is for how many heartbeat timeouts a replica with a backlog leaves an election to the
 // others. They need at most three to notice that there is no leader, and two for another attempt.

@@ -13,7 +13,7 @@ import (
 )
 
 // This file lets one of the followers of a silent leader win the first round, although they all time
-// out at about the same moment (ADR 0100). It repeats, delays and refuses pre-votes, but never grants
+// out at about the same moment (docs/design/failures.md). It repeats, delays and refuses pre-votes, but never grants
 // one that Raft has refused.
 
 // Candidacy is what a group must know about its replica's part in an election. No method may block.

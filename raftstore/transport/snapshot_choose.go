@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file has the leader's choice of the view that a follower receives (ADR 0035).
+// This file has the leader's choice of the view that a follower receives (docs/design/replication.md).
 
 // errSourceFailed marks the failure of another replica to send its view. The leader tries again.
 var errSourceFailed = errors.New("the source of the snapshot failed")

@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file finishes the delegated attempts of 0.4.0, whose second shard decided (ADR 0042).
+// This file finishes the delegated attempts of 0.4.0, whose second shard decided (docs/design/transactions.md).
 
 // complete applies a StepComplete, and reports whether that found the home slot locked. If the shard
 // has split, the other slots are resolved first, since a retry is answered once the home slot is (TX4).

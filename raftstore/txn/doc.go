@@ -27,8 +27,8 @@
 //	(the client is answered)
 //	                        forget the record
 //
-// Steps are routed by slot through [Shards], so they follow splits, merges and elections. ADRs 0020 and
-// 0042 have the safety arguments, and tests/gate/txnmodel checks them.
+// Steps are routed by slot through [Shards], so they follow splits, merges and elections.
+// docs/design/transactions.md has the safety arguments, and tests/gate/txnmodel checks them.
 //
 // # Invariants
 //
@@ -48,12 +48,12 @@
 //   - TX9 and TX10 are in package locks.
 //   - TX11: every lock depends on a shard that had a quorum after the transaction started.
 //   - TX12: each section of a transaction has its own versions, ID and count of written slots, so watches
-//     and restores see it as one whole transaction (ADR 0062).
+//     and restores see it as one whole transaction (docs/design/ports.md).
 //   - TX13: an outdated transaction does not lock the key that has changed. It is refused only if its
-//     client says that no attempt is in doubt. Otherwise the request table decides (ADR 0085).
-//   - RG3: ranges are checked after the last lock is taken, and before any is released (ADR 0093).
+//     client says that no attempt is in doubt. Otherwise the request table decides (docs/design/transactions.md).
+//   - RG3: ranges are checked after the last lock is taken, and before any is released (docs/design/snapshots.md).
 //   - FL1: a flush commits only while it has locked its databases in all its slots, so it takes effect at
-//     one moment. Any node may coordinate it (ADR 0127).
+//     one moment. Any node may coordinate it (docs/design/transactions.md).
 //   - FL2: a shard votes for a flush only when no transaction has a lock on any of its keys.
 //   - FL3: TX6 and the marks of its changes keep a flush whole in backups, restores and standbys.
 //

@@ -18,7 +18,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file empties databases with a transaction that locks them as a whole (ADR 0127).
+// This file empties databases with a transaction that locks them as a whole (docs/design/transactions.md).
 
 const (
 	// flushLockTimeout is how long a flush holds its locks while a shard does not vote. Recovery leaves it

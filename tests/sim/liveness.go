@@ -37,7 +37,7 @@ const (
 )
 
 // liveness is the phase of a scenario in which one node stays faulty, and the others must make
-// progress without it (P11, ADR 0053).
+// progress without it (P11, docs/design/failures.md).
 type liveness struct {
 	*progressChecker
 	s        *scenario

@@ -79,7 +79,7 @@ func (m *mirrors) finish(well bool) error {
 
 // honestClocks reports whether no deadline may come early in this plan: no clock is
 // ever wrong, or one is and no other node goes down. A wrong clock that is heard
-// after an outage, while a right one is silent, may hold time back (ADR 0004).
+// after an outage, while a right one is silent, may hold time back (docs/design/exactly-once.md).
 func (p *Plan) honestClocks() bool {
 	wrong, down := make(map[int]bool), make(map[int]bool)
 	for _, step := range p.Steps {

@@ -29,7 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Seeds loads shards with their keys before their logs begin (ADR 0094).
+// Seeds loads shards with their keys before their logs begin (docs/design/restores.md).
 type SeedsClient interface {
 	// InitSeeded is Admin.Init for a cluster whose data shards are unavailable until they are seeded.
 	InitSeeded(ctx context.Context, in *InitSeededRequest, opts ...grpc.CallOption) (*InitResponse, error)
@@ -73,7 +73,7 @@ type Seeds_SeedShardClient = grpc.BidiStreamingClient[SeedShardRequest, SeedShar
 // All implementations must embed UnimplementedSeedsServer
 // for forward compatibility.
 //
-// Seeds loads shards with their keys before their logs begin (ADR 0094).
+// Seeds loads shards with their keys before their logs begin (docs/design/restores.md).
 type SeedsServer interface {
 	// InitSeeded is Admin.Init for a cluster whose data shards are unavailable until they are seeded.
 	InitSeeded(context.Context, *InitSeededRequest) (*InitResponse, error)

@@ -157,7 +157,7 @@ func (x *BackupJob) GetLease() *PrimaryLease {
 	return nil
 }
 
-// PrimaryLease limits how long nodes serve without a confirmation from the schedule's location (ADR 0112).
+// PrimaryLease limits how long nodes serve without a confirmation from the schedule's location (docs/design/standby.md).
 type PrimaryLease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0 if there is no limit.

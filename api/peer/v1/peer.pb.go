@@ -3230,7 +3230,7 @@ type AppendEntries struct {
 	// there, so that a later leader can serve that member too. 0 if the sender does not say.
 	RetainFrom uint64 `protobuf:"varint,10,opt,name=retain_from,json=retainFrom,proto3" json:"retain_from,omitempty"`
 	// The shard cannot commit without the receiver, which should therefore store the entries even if
-	// it cannot apply them yet (ADR 0054). This is a hint.
+	// it cannot apply them yet (docs/design/overload.md). This is a hint.
 	Needed        bool `protobuf:"varint,11,opt,name=needed,proto3" json:"needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3470,7 +3470,7 @@ type AppendEntriesResult struct {
 	// The transport has answered a heartbeat, because Raft is still storing this leader's entries.
 	Storing bool `protobuf:"varint,10,opt,name=storing,proto3" json:"storing,omitempty"`
 	// How many bytes of entries per second the answering replica can absorb. The leader paces its
-	// proposals to that (ADR 0033). 0 means no limit.
+	// proposals to that (docs/design/overload.md). 0 means no limit.
 	WriteBudget uint64 `protobuf:"varint,11,opt,name=write_budget,json=writeBudget,proto3" json:"write_budget,omitempty"`
 	// The answering replica has stored committed entries that it will apply later, at its own pace.
 	Deferring bool `protobuf:"varint,12,opt,name=deferring,proto3" json:"deferring,omitempty"`
@@ -4097,7 +4097,7 @@ func (x *ReadIndexResult) GetIndexes() []uint64 {
 }
 
 // Poll is Confirm and ReadIndex in one message, which the node answers at once: the sender counts the
-// quorum itself (ADR 0027). The lists have one element per question.
+// quorum itself (docs/design/reads.md). The lists have one element per question.
 type Poll struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"`

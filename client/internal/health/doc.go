@@ -1,4 +1,4 @@
-// Package health keeps the client's one record of each node's health (ADR 0100).
+// Package health keeps the client's one record of each node's health (docs/design/failures.md).
 //
 // Every request tells the [Record] that a response is due, and every byte from the node tells it that the
 // node lives. A response stays due when its caller gives up, so calls with short deadlines find a silent

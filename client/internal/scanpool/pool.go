@@ -19,7 +19,7 @@ const (
 	// maxLoan is how long a scan may have a stream that is reused. Together with idleTimeout, it is below
 	// the 30 s after which a node closes an idle stream.
 	maxLoan = 15 * time.Second
-	// shortDeadline is above the half second by which a node may delay a refusal (ADR 0039).
+	// shortDeadline is above the half second by which a node may delay a refusal (docs/design/users.md).
 	shortDeadline = 750 * time.Millisecond
 )
 

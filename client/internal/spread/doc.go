@@ -1,4 +1,4 @@
-// Package spread decides which replica serves a linearizable get while its leader is busy (ADR 0118).
+// Package spread decides which replica serves a linearizable get while its leader is busy (docs/design/reads.md).
 //
 // Every frame of a node says whether the node is busy, and at what rate it gets requests of its own.
 // A follower is a candidate if that rate is less than half of its busy leader's. Nodes that are equally

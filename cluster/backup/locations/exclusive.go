@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/atomicfile"
 )
 
-// This file has the conditional writes of each kind of location (ADR 0102).
+// This file has the conditional writes of each kind of location (docs/design/standby.md).
 
 // ExclusivePutter is a Storage with conditional writes.
 type ExclusivePutter interface {

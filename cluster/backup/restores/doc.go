@@ -12,8 +12,8 @@
 //
 // A restore has as many rounds as its index of the changes needs. In each, one stream per target shard reads
 // the backup, and a writer sends its values in batches. Progress is counted in blocks of slots, which enter
-// the Checkpoint when their last write is acknowledged (ADR 0095). Processes that share a restore each select
-// some slots of the Past that one Pin names (ADR 0124).
+// the Checkpoint when their last write is acknowledged (docs/design/restores.md). Processes that share a restore each select
+// some slots of the Past that one Pin names (docs/design/restores.md).
 //
 // # Standby clusters
 //

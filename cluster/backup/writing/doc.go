@@ -5,7 +5,7 @@
 //
 // Create coordinates: it takes the cut, divides the work into tasks and writes the manifest. An execution
 // carries out one task, in the same process or, with Writers, in the Worker of a node. It asks the
-// coordinator about the rate limit, the lease and the packs in packs/ (ADR 0123).
+// coordinator about the rate limit, the lease and the packs in packs/ (docs/design/backups.md).
 //
 // # Goroutines
 //

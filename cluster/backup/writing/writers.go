@@ -30,7 +30,7 @@ const (
 
 var errWriterSilent = kverr.New(kverr.Unavailable, "no response within %s", WriterSilence)
 
-// Writers lets the nodes that hold a cut write its ranges to the location themselves (ADR 0123).
+// Writers lets the nodes that hold a cut write its ranges to the location themselves (docs/design/backups.md).
 type Writers struct {
 	// Location is the name under which the nodes open the storage, and Marker is from MarkForWriters.
 	Location, Marker string

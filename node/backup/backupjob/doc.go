@@ -6,10 +6,10 @@
 //
 // The runner holds a lease, which it renews by rewriting the entry. Another node takes over when the
 // entry has not changed for a while by its own clock. The lease does not depend on who leads any
-// shard, so a long backup outlasts elections. ADR 0040 has the reasons.
+// shard, so a long backup outlasts elections. docs/design/backups.md has the reasons.
 //
 // The runner, or the node that got a request, only coordinates a backup. Every node writes the shards that
-// it leads, and borrows the coordinator's lease for that (ADR 0123).
+// it leads, and borrows the coordinator's lease for that (docs/design/backups.md).
 //
 // Invariants:
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// This file keeps the lease of the primary (ADR 0112) in the schedule's entry, so that a node never has one
+// This file keeps the lease of the primary (docs/design/standby.md) in the schedule's entry, so that a node never has one
 // without its location. It is unrelated to the lease of the runner.
 
 // StoreLease replaces the previous revision of the primary's lease, for the schedule with a marker. Unless it

@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file has what the schedule keeps and records for standbys (ADR 0102).
+// This file has what the schedule keeps and records for standbys (docs/design/standby.md).
 
 // MaxWatched bounds the result of WatchedLocations.
 const MaxWatched = 3

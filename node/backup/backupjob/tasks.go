@@ -16,7 +16,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file connects the nodes that write their parts of a backup with its coordinator (ADR 0123).
+// This file connects the nodes that write their parts of a backup with its coordinator (docs/design/backups.md).
 
 // taskOperationTimeout is shorter than operationTimeout, because another node can take the task.
 const taskOperationTimeout = 5 * time.Minute

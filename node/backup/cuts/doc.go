@@ -3,7 +3,7 @@
 //
 // The [Coordinator] runs on the node that was asked. It pauses the commits of cross-shard
 // transactions, has every leader pause its writes, and then confirms that all of them still lead. The
-// [Participant] on each node carries out those steps. ADR 0010 explains why the result is consistent.
+// [Participant] on each node carries out those steps. docs/design/backups.md explains why the result is consistent.
 //
 // The coordinator also serves the pages of the local shards, and records that a restore is under way,
 // during which it takes no snapshot. [RestoreService] stores the checkpoint of that restore, and tells

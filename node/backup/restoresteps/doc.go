@@ -1,4 +1,4 @@
-// Package restoresteps hands the steps of a restore to the processes that carry it out (ADR 0124).
+// Package restoresteps hands the steps of a restore to the processes that carry it out (docs/design/restores.md).
 //
 // The leader of the system shard keeps one record, which belongs to one version of the restore mark. A step
 // is either a part of the mark's slots or the last step, which follows all parts. Package

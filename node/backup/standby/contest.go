@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/backup/standby/lookout"
 )
 
-// This file is how a promotion competes with the primary and with other standbys (ADR 0102).
+// This file is how a promotion competes with the primary and with other standbys (docs/design/standby.md).
 
 // answerTime is enough for a running primary to answer a challenge, or to find that it has been replaced.
 const answerTime = lookout.Every + time.Second

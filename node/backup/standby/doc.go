@@ -1,9 +1,9 @@
-// Package standby runs a cluster's part in disaster recovery (ADR 0098).
+// Package standby runs a cluster's part in disaster recovery (docs/design/standby.md).
 //
 // The leader of the system shard does the work. On a standby, it loads a backup and applies the recorded
 // changes (follow.go) until a promotion (promote.go). On a primary, it carries out a demotion (demote.go)
 // or its cancellation (cancel.go), and changes the lease (lease.go). The location decides between the
-// sites (contest.go, ADR 0102), and all nodes watch it (package lookout). A promotion needs to know that the
+// sites (contest.go, docs/design/standby.md), and all nodes watch it (package lookout). A promotion needs to know that the
 // old primary has stopped (fencing.go). Every decision is stored before any shard acts on it, so the next
 // leader completes it.
 //

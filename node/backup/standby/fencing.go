@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/node/backup/backupjob"
 )
 
-// This file is how a promotion comes to know that the old primary has stopped (SB13, ADR 0111).
+// This file is how a promotion comes to know that the old primary has stopped (SB13, docs/design/standby.md).
 
 // stopTimeout is how long a replaced primary may take to acknowledge that it has stopped.
 const stopTimeout = 15 * time.Second

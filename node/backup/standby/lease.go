@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file changes the lease of a primary (ADR 0112).
+// This file changes the lease of a primary (docs/design/standby.md).
 
 // SetLease implements adminv1.StandbyServer.
 func (j *Job) SetLease(ctx context.Context, req *adminv1.SetLeaseRequest) (*adminv1.StandbyStatus, error) {

@@ -1,7 +1,7 @@
 // Package settings applies cluster settings to a running node, and serves admin.v1.Settings.
 //
 // Package config defines the settings. Their values are stored in the system shard and travel in the
-// shard map, which every node keeps on disk (ADR 0038). [Live] lays them over the node's own
+// shard map, which every node keeps on disk (docs/design/control-plane.md). [Live] lays them over the node's own
 // configuration and passes the result to the node's components.
 //
 // # Invariants

@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file keeps the old replica of a move until the others have its change history (ADR 0071).
+// This file keeps the old replica of a move until the others have its change history (docs/design/watches.md).
 
 // historyStall is how long a move waits for a fetch that makes no progress.
 const historyStall = time.Minute

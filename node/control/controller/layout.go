@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides when a split pays, and when it has ceased to (ADR 0120, ADR 0130).
+// This file decides when a split pays, and when it has ceased to (docs/design/sharding.md).
 
 const (
 	// loadPerCore is the default of split-load for each core. A core serves several times as many small

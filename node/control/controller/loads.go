@@ -246,7 +246,7 @@ func (l *loads) tooBusy(limit, nodes int) map[shardmap.ShardID]float64 {
 }
 
 // dueForLoad returns the shards that are busy enough for a split, with their rates. The default limit
-// is far below what a large machine serves, so it applies only while the leader is busy (ADR 0120).
+// is far below what a large machine serves, so it applies only while the leader is busy (docs/design/sharding.md).
 func (l *loads) dueForLoad(cfg Settings, nodes int) map[shardmap.ShardID]float64 {
 	busy := l.tooBusy(cfg.SplitLoad, nodes)
 	for shard := range busy {

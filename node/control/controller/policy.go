@@ -38,7 +38,7 @@ type change struct {
 }
 
 // policy applies the settings, the operators' decisions and the rules of package placement to what
-// one pass has observed (ADR 0031). It changes nothing.
+// one pass has observed (docs/design/sharding.md). It changes nothing.
 type policy struct {
 	cfg    Settings
 	loads  *loads

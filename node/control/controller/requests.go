@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file collects the samples of requests from which layout.go predicts costs (ADR 0120).
+// This file collects the samples of requests from which layout.go predicts costs (docs/design/sharding.md).
 
 const (
 	// sampleLife lets the last samples count although one or two were missed in between.

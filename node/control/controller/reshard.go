@@ -17,7 +17,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file finds the splits and merges that a reshard needs in each pass, and ends it (ADR 0119).
+// This file finds the splits and merges that a reshard needs in each pass, and ends it (docs/design/sharding.md).
 
 const (
 	// reshardPause replaces mergePause and controlInterval while a reshard advances.

@@ -20,7 +20,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file checks and stores the target of a reshard (ADR 0119). reshard.go carries it out.
+// This file checks and stores the target of a reshard (docs/design/sharding.md). reshard.go carries it out.
 
 // Reshard sets the number of data shards. [Controller.Run] then splits and merges them.
 func (c *Controller) Reshard(ctx context.Context, req *adminv1.ReshardRequest) (*adminv1.ReshardResponse, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides which shards are split because a replicated table fills (ADR 0106).
+// This file decides which shards are split because a replicated table fills (docs/design/sharding.md).
 
 const (
 	// splitPercent is how much of its room a table may use before its shard is split.

@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// The unit of work is a read at the replica that serves it. ADR 0120 has the source of these figures.
+// The unit of work is a read at the replica that serves it. docs/design/sharding.md has the source of these figures.
 const (
 	// writeWork is the leader's work for each slot of a write.
 	writeWork = 2

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file divides the nodes into copysets (ADR 0105). homes.go divides the shards among those.
+// This file divides the nodes into copysets (docs/design/control-plane.md). homes.go divides the shards among those.
 
 // Copysets keeps each data shard on one of a few disjoint sets of nodes. Nodes that are in no set may
 // hold a replica of any shard. The zero value restricts nothing.

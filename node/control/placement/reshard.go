@@ -6,7 +6,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file plans the way from any slot ranges to those of a new cluster (ADR 0119).
+// This file plans the way from any slot ranges to those of a new cluster (docs/design/sharding.md).
 
 const (
 	// MaxShards is the most shards that an operator may ask for.

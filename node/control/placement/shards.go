@@ -7,7 +7,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides how many shards a cluster has (ADR 0031).
+// This file decides how many shards a cluster has (docs/design/sharding.md).
 
 // The number of data shards per node. The gap between the two keeps a node that joins and leaves
 // again from causing a split and then a merge.

@@ -8,7 +8,7 @@
 // The package also decides which replicas a returning node sets aside ([SetAsideGivenUp]), and serves
 // them to operators ([SetAsideService]).
 //
-// ADRs 0015 and 0058 explain the design and its limits.
+// docs/design/repair.md explain the design and its limits.
 //
 // # Invariants
 //

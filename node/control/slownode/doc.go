@@ -1,4 +1,4 @@
-// Package slownode decides which node is too slow to lead shards (ADR 0101).
+// Package slownode decides which node is too slow to lead shards (docs/design/failures.md).
 //
 // Each node measures its own [Pace] with a [Meter], and reports it in its status. The controller's
 // [Policy] turns the reports and the previous [Mark] into the next one, which every node keeps on its

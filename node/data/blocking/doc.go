@@ -1,5 +1,5 @@
 // Package blocking decides when the blocking commands of Redis clients may pop or read. It never changes
-// data itself, and leaves permissions to its caller. ADR 0049 has the reasons for its design.
+// data itself, and leaves permissions to its caller. docs/design/scripts.md has the reasons for its design.
 //
 // A [Wait] has one ticket for each of its keys. Its node's [Client] sends each ticket to the [Server] on
 // the key's leader, which keeps a queue for the key in memory. The server reads the key when a ticket

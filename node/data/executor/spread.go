@@ -10,7 +10,7 @@ import (
 )
 
 // serveLocally gives the current batch to this node. With Mode.Spread, a follower here may serve the first
-// attempt at plain gets, which saves the round trip of forwarding them (ADR 0118).
+// attempt at plain gets, which saves the round trip of forwarding them (docs/design/reads.md).
 func (l *lane) serveLocally(ctx context.Context, until time.Time) []*kvv1.Answer {
 	batch := l.ops[:l.batch]
 	needsLeader := func(op *kvv1.Operation) bool { return !kvserver.MaySpread(op) }

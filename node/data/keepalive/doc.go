@@ -1,4 +1,4 @@
-// Package keepalive serves the owners of ephemeral keys (ADR 0029).
+// Package keepalive serves the owners of ephemeral keys (docs/design/locks.md).
 //
 // [Service] is kv.v1.Ephemeral, which a client calls on the nodes that have its keys. [Cluster] calls
 // it on every node for a client that talks to one node only, as on the HTTP port. Neither keeps any

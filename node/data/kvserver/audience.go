@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides which streams are told about a new shard map or leader (ADR 0037).
+// This file decides which streams are told about a new shard map or leader (docs/design/control-plane.md).
 
 // audience is the streams that have said hello, and what each wants to hear. Its lock is taken
 // before that of an outbox.

@@ -5,7 +5,7 @@ import (
 	"github.com/ringfort/ringfort/node/limits/userlimit"
 )
 
-// This file keeps a Ranges.Scan stream open between scans (ADR 0077). An idle stream holds no view, no
+// This file keeps a Ranges.Scan stream open between scans (docs/design/reads.md). An idle stream holds no view, no
 // page and none of the node's scan slots.
 
 // maxIdleScanStreams bounds the goroutines and buffers of idle streams. The scans that are sending their

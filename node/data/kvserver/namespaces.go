@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
 )
 
-// This file keeps etcd namespaces and their database to each other (ADR 0132).
+// This file keeps etcd namespaces and their database to each other (docs/design/namespaces.md).
 
 // checkNamespaces refuses a namespace under any other key, and anything else under the key of one.
 func (s *Server) checkNamespaces(op *kvv1.Operation) error {

@@ -9,7 +9,7 @@ import (
 )
 
 // This file sends the pages of a scan as its client asks for them. Such a scan gives up its place after
-// the first page, because its caller may be waiting for another scan (ADR 0104).
+// the first page, because its caller may be waiting for another scan (docs/design/snapshots.md).
 
 const (
 	maxPacedScans = 2048

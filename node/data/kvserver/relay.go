@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file forwards the operations of a stream whose client cannot reach their leader (ADR 0100).
+// This file forwards the operations of a stream whose client cannot reach their leader (docs/design/failures.md).
 // They have been checked and admitted like all others. Each gets one attempt, since the client retries.
 
 // These bound the relayed operations of a stream and of a node. Each is a unary call on both nodes, and

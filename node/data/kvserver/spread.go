@@ -11,7 +11,7 @@ import (
 )
 
 // This file tells clients when to spread their gets over followers, and how a follower takes such gets
-// (ADR 0118).
+// (docs/design/reads.md).
 
 const (
 	// A node is busy from busyFrom of its CPU time, until it falls below busyUntil. Spreading takes up to

@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
 )
 
-// This file enforces storage quotas (ADR 0126). The writes of all ports pass through it. While no quota is
+// This file enforces storage quotas (docs/design/users.md). The writes of all ports pass through it. While no quota is
 // exceeded, it looks at none of them (QU3).
 
 // SetFullQuotas replaces the quotas that refuse writes. With nil, there are none.

@@ -1,4 +1,4 @@
-// Package leadersearch is how a node calls the leader of a shard (ADR 0100).
+// Package leadersearch is how a node calls the leader of a shard (docs/design/failures.md).
 //
 // The node's one [Tracker] knows the leaders, and watches every attempt to reach them. It ends an attempt
 // whose node has been replaced. There are three ways to use it:

@@ -46,7 +46,7 @@ func (c *Condition) usesShared() bool { return !c.Empty && len(c.Since) == 0 }
 // Request is one check.
 type Request struct {
 	Conditions []Condition
-	// Shared is the Since of the conditions that lack one (ADR 0109). It is sorted, and covers their slots.
+	// Shared is the Since of the conditions that lack one (docs/design/snapshots.md). It is sorted, and covers their slots.
 	Shared []replica.ArcVersion
 	// Attempt is the transaction that checks, whose own locks do not count. It is zero for a reader.
 	Attempt state.AttemptID

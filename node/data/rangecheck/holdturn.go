@@ -14,7 +14,7 @@ import (
 )
 
 // This file has all holds of a user take their turns in one node's queue, whichever node they have asked
-// (ADR 0108). If nodes disagree about that node, rivals may conflict, but they never wait for each other in a cycle.
+// (docs/design/snapshots.md). If nodes disagree about that node, rivals may conflict, but they never wait for each other in a cycle.
 
 // awaitTurn uses the first node that can serve it, in an order that depends only on the user.
 func (c *Checker) awaitTurn(ctx context.Context, req *kvv1.HoldRequest, r *holds.Request) (end func(), err error) {

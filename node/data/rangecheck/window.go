@@ -10,7 +10,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file finds the versions up to which later reads of kept snapshots must be checked (ADR 0104).
+// This file finds the versions up to which later reads of kept snapshots must be checked (docs/design/snapshots.md).
 
 const (
 	// maxWindowWait is short, because the reader may be holding writers meanwhile.

@@ -1,4 +1,4 @@
-// Package readsnapshots names, bounds and expires the snapshots that a node keeps for readers (ADR 0104).
+// Package readsnapshots names, bounds and expires the snapshots that a node keeps for readers (docs/design/snapshots.md).
 //
 //   - RG6: a kept snapshot shows exactly the versions of the scan that has opened it, and only the keys
 //     that it was kept for. It ends before a purge reports success.

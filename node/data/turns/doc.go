@@ -1,5 +1,5 @@
 // Package turns lets optimistic transactions that would conflict take turns, within a node or across nodes.
-// It serves the holds of ranges (ADR 0108) and the advisory locks of Redis commands (ADR 0048).
+// It serves the holds of ranges (docs/design/snapshots.md) and the advisory locks of Redis commands (docs/design/scripts.md).
 //
 // One node keeps the [Queue], in its memory. Another node takes a turn there with a streaming call, whose
 // two ends are [AwaitRemote] and [Queue.Serve]:

@@ -1,5 +1,5 @@
 // Package watchhub dispatches the changes of a node's replicas to the watches that they concern.
-// ADR 0028 has the reasons for its design, and api/kv/v1/watches.proto has the protocol.
+// docs/design/watches.md has the reasons for its design, and api/kv/v1/watches.proto has the protocol.
 //
 // A [Stream] is one client's connection. Each of its watches is entered once in the hub's index of
 // key ranges, and has one piece for each shard that it follows here. A feed reads one replica's

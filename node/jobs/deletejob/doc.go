@@ -1,4 +1,4 @@
-// Package deletejob runs range deletes as jobs of the cluster (ADR 0096).
+// Package deletejob runs range deletes as jobs of the cluster (docs/design/restores.md).
 //
 // A job is a record in the system shard: a key range, a user, and the slots that remain, with the version
 // that each had at the start. On any node, the [Service] authorizes a call and passes it to the

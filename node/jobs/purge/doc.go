@@ -2,7 +2,7 @@
 //
 // A purge is the current version of every slot range. It is stored in the system shard and travels in
 // the shard map. Each node hides and deletes the changes up to those versions on its own, so this
-// package only records a purge and asks the nodes how far they are (rule HF10, ADR 0081).
+// package only records a purge and asks the nodes how far they are (rule HF10, docs/design/watches.md).
 //
 // It has no goroutines that outlast a call.
 package purge

@@ -1,4 +1,4 @@
-// Package quotas decides which storage quotas are exceeded, and serves admin.v1.Quotas (ADR 0126).
+// Package quotas decides which storage quotas are exceeded, and serves admin.v1.Quotas (docs/design/users.md).
 //
 // Every node measures its own replicas with a usage.Meter. It sends the results to the collector, which is
 // the first node of the shard map that answers, and gets the cluster's totals in return. From those and

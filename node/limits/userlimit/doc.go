@@ -1,5 +1,5 @@
 // Package userlimit measures and limits what each user takes of one node, on all ports together.
-// ADR 0039 has the reasons for its rules.
+// docs/design/users.md has the reasons for its rules.
 //
 // A port wraps each connection in a [Conn], and logs it in once it knows who is calling. That yields
 // the [User], which the port asks before it serves a request. A [Refusal] says how long the port
@@ -14,7 +14,7 @@
 //   - UL3 A rate limit never refuses a keep-alive, and cache lease messages never wait behind refusals.
 //     Requests that only renew a TTL have an allowance that other requests cannot use up.
 //   - UL4 New limits apply to connections that are already open.
-//   - UL7 A request also pays for what it writes beyond its own size, and a script for its time (ADR 0083).
+//   - UL7 A request also pays for what it writes beyond its own size, and a script for its time (docs/design/users.md).
 //   - UL8 Users take turns to run scripts, and a wait for a turn never counts as running. See package script.
 //
 // # Goroutines and locks

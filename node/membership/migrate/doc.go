@@ -1,5 +1,5 @@
 // Package migrate brings a cluster whose version is below shardmap.OldestLevel up to that version
-// (ADR 0128). No node serves below it, and no node works with a release that does.
+// (docs/design/control-plane.md). No node serves below it, and no node works with a release that does.
 //
 // Almost nothing has to be converted. Every log entry and intent names the rules under which it is
 // applied, and the stores build missing indexes in the background. The steps are:

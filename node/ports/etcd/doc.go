@@ -1,4 +1,4 @@
-// Package etcd is the port that speaks etcd's protocol. ADR 0132 has the design.
+// Package etcd is the port that speaks etcd's protocol. docs/design/namespaces.md has the design.
 //
 // One listener takes gRPC and HTTP/1.1, and hands each connection to the server for its protocol. The JSON
 // gateway calls the same handlers as gRPC, through the same interceptors. Those identify the caller, apply

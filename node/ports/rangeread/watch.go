@@ -43,7 +43,7 @@ type Watch struct {
 	Since    *time.Time
 	UntilNow bool
 	// PeriodicPositions says that the Output sends no position with changes, so Progress must follow
-	// them soon (ADR 0030).
+	// them soon (docs/design/watches.md).
 	PeriodicPositions bool
 }
 

@@ -59,7 +59,7 @@ type streamReply struct {
 }
 
 // readReadyStreams writes only to the streams that have something to deliver (BL2). Each gets its own
-// operation, which cannot conflict with producers or lose its reply in a leader change (ADR 0067).
+// operation, which cannot conflict with producers or lose its reply in a leader change (docs/design/collections.md).
 func (w *waiter) readReadyStreams(retries time.Duration) protocol.Value {
 	ready := w.session.Try(&engine.Command{Plan: w.GroupRead.Probe(), Keys: w.Keys}, retries)
 	if ready.IsError() {

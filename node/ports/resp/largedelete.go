@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports/resp/protocol"
 )
 
-// This file handles a DEL or UNLINK that one transaction cannot hold (ADR 0115).
+// This file handles a DEL or UNLINK that one transaction cannot hold (docs/design/ports.md).
 
 const (
 	// fewKeys fit every transaction, even if each is in another shard.

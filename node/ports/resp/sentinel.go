@@ -40,7 +40,7 @@ func sentinelCommand() *entry {
 }
 
 // probingTool begins the names of RedisInsight's connections. It takes any server that answers SENTINEL MASTERS
-// for a sentinel without data. redis-py needs that answer, and nothing else tells the two apart (ADR 0115).
+// for a sentinel without data. redis-py needs that answer, and nothing else tells the two apart (docs/design/ports.md).
 const probingTool = "redisinsight"
 
 // hidesSentinel reports whether a SENTINEL request is unknown, as it is to a Redis that serves data.

@@ -1,4 +1,4 @@
-// This file exports what tests/gate needs. Product code must not use it; see ADR 0099.
+// This file exports what tests/gate needs. Product code must not use it; see docs/design/structure.md.
 
 package resp
 

@@ -1,5 +1,5 @@
 // Package wrongport tells a client that has connected to the wrong port which one it needs, in the
-// client's own protocol (ADR 0117).
+// client's own protocol (docs/design/ports.md).
 //
 // A [Signpost] wraps a listener, and looks at the first read of each connection. If that clearly
 // begins a protocol that the port does not serve, the client gets an error with one line of text, and

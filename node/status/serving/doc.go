@@ -1,4 +1,4 @@
-// Package serving decides whether a node is of any use to the clients that it gets (ADR 0110).
+// Package serving decides whether a node is of any use to the clients that it gets (docs/design/failures.md).
 //
 // A [Monitor] combines the health of the node's links with what is known about the leaders. Its finding
 // lets a node that is cut off refuse requests quickly. A [Verdict] adds the node's readiness and the role of

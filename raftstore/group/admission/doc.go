@@ -1,6 +1,6 @@
 // Package admission decides whether a leader takes a write, and whether a follower has disk space for
 // an entry. It goes by the [Effect] of an operation and by the pressure on the node and the shard's
-// quorum. ADR 0051 has the design.
+// quorum. docs/design/overload.md has the design.
 //
 //	pressure            Adds        Moves       Copies      Removes
 //	low space           NoSpace     paced       paced       taken

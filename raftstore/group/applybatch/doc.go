@@ -1,4 +1,4 @@
-// Package applybatch lets a busy follower apply many committed entries in one batch (ADR 0075).
+// Package applybatch lets a busy follower apply many committed entries in one batch (docs/design/replication.md).
 //
 // Raft hands a follower about one entry per append. While nobody reads from the replica, its apply loop
 // pauses between batches, and then reads from the log what Raft has queued for it meanwhile. Everything

@@ -9,7 +9,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file has the rank indexes of older collections built (ADR 0063). The progress is in their heads, so
+// This file has the rank indexes of older collections built (docs/design/collections.md). The progress is in their heads, so
 // a key may be forgotten at any time: the next command or audit brings it back, on any leader.
 
 // maxQueuedKeys bounds a keyQueue.

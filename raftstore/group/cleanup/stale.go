@@ -12,7 +12,7 @@ import (
 )
 
 // This file audits the expiration index for stale entries, whose key is gone or has another expiration
-// time (ADR 0084).
+// time (docs/design/exactly-once.md).
 
 const (
 	// One proposal removes at most maxStale entries, and makes each replica do at most maxKeyReads reads.

@@ -1,5 +1,5 @@
 // Package electiontimer changes the election timeout of running Raft groups without causing an
-// election (CS3, ADR 0038).
+// election (CS3, docs/design/control-plane.md).
 //
 // The timeout decides both how often a leader sends heartbeats and how long replicas wait for them.
 // Nodes learn of a change at slightly different times, so for a short transition each node sends at

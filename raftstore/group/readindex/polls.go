@@ -69,7 +69,7 @@ type Proof struct {
 type SendPoll func(node shardmap.NodeID, poll *peerv1.Poll, limit time.Duration, done func(*peerv1.PollResult, error))
 
 // Polls finds the read indexes of many replicas, leaders and followers alike, in one round trip with
-// one message per peer (R5, ADR 0027). A replica asks the other voters whether they are in its term.
+// one message per peer (R5, docs/design/reads.md). A replica asks the other voters whether they are in its term.
 // The one that leads the term adds its commit index, and the replica counts the majority.
 //
 // Callers that arrive during a poll share the next one. Polls is safe for concurrent use.

@@ -60,7 +60,7 @@ func (r *Role) SetTransport(trans *transport.Group) { r.trans = trans }
 // SetRaft must be called once, before the replica takes requests.
 func (r *Role) SetRaft(started *raft.Raft) { r.raft = started }
 
-// Raft returns the replica's Raft instance. Never wait for its futures (ADR 0002).
+// Raft returns the replica's Raft instance. Never wait for its futures (docs/design/replication.md).
 func (r *Role) Raft() *raft.Raft { return r.raft }
 
 // Transport returns the replica's connection to the other members.

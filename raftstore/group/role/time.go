@@ -21,7 +21,7 @@ func (r *Role) Stamp(t *Leadership, clockRound func(*Leadership) (readindex.Cloc
 		// What was applied, here or at a voter, is the floor, and the time since: the
 		// agreed clock may lag behind it when a voter with a right clock is silent and
 		// another's is wrong, and a deadline set in such a time would come early when the
-		// right one is heard (ADR 0004).
+		// right one is heard (docs/design/exactly-once.md).
 		mono := clk.Mono()
 		floor := max(r.applied.TimeFloor().At(mono), found.Floor)
 		t.clock.step(floor, found.Wall(mono), found.Voters, clk.WallMicros(), mono)

@@ -13,7 +13,7 @@ import (
 )
 
 // Hold is a pause of a shard's writes at its leader, and the shard as it is then. Several of them make
-// a cut, see ADR 0010.
+// a cut, see docs/design/backups.md.
 type Hold struct {
 	writer  *Writer
 	limit   time.Duration

@@ -1,5 +1,5 @@
 // Package backfill fills the gaps in a node's history files from the other voters of each shard, and
-// serves their requests. ADR 0071 has the design and the rules HF4 and HF5.
+// serves their requests. docs/design/watches.md has the design and the rules HF4 and HF5.
 //
 // A replica works backward from its present, one file at a time, so every transfer lengthens the
 // history that watches can use. The gaps are derived from the files, and nothing else is stored.

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file removes purged changes from a node (HF10, ADR 0081).
+// This file removes purged changes from a node (HF10, docs/design/watches.md).
 
 // LeaderVersions returns the current versions of the data shards that this node can confirm it leads.
 func (k *Keeper) LeaderVersions(ctx context.Context) (led []shardmap.PurgeFloor) {

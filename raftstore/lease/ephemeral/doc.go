@@ -1,4 +1,4 @@
-// Package ephemeral removes the keys of owners that have stopped sending keep-alives (ADR 0029).
+// Package ephemeral removes the keys of owners that have stopped sending keep-alives (docs/design/locks.md).
 //
 // Which key belongs to whom is replicated state (see [state.Registration]). When an owner was last
 // heard is not: each node keeps that in its [Registry], and only for owners that have keys on it. A

@@ -5,7 +5,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file tells the controller when and where to split a shard whose table fills (ADR 0106).
+// This file tells the controller when and where to split a shard whose table fills (docs/design/sharding.md).
 
 // Percent returns how full the table is, by the nearer of its two bounds, without scaling them by the room.
 func (t *Table) Percent() int {

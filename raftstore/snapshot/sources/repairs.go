@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file finds out which transfers are repairs, and sets their rate (ADR 0125).
+// This file finds out which transfers are repairs, and sets their rate (docs/design/control-plane.md).
 
 const (
 	// answerWithin leaves a part of each window after the slowest answer.

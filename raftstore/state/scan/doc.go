@@ -32,7 +32,7 @@
 //
 // A scan tells a cursor that is a [Bounder] where each read ends. A read within one slot thus meets no
 // deleted key outside of its range. A pass over several slots does, on its way from one to the next, and
-// relies on the cursor to skip the runs that an earlier scan has passed (ADR 0121).
+// relies on the cursor to skip the runs that an earlier scan has passed (docs/design/storage.md).
 //
 // # Memory
 //

@@ -19,7 +19,7 @@ const (
 )
 
 // EnlargeTables raises the size of the tables in the first levels, if the disk is roomy. Each table
-// costs a file, a sync and new buffers, and by default holds only a few large values (ADR 0079).
+// costs a file, a sync and new buffers, and by default holds only a few large values (docs/design/storage.md).
 func EnlargeTables(o *pebble.Options, diskBytes uint64) {
 	if diskBytes < RoomyDisk {
 		return

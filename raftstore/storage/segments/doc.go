@@ -1,5 +1,5 @@
 // Package segments stores the log entries and the small records of all Raft groups of a node in
-// append-only segment files, so that an entry is written once and all groups share a sync (ADR 0129).
+// append-only segment files, so that an entry is written once and all groups share a sync (docs/design/storage.md).
 //
 // It does not interpret what it stores. An entry has a group and an index, and a record has a key.
 // Package logstore gives them their meaning.

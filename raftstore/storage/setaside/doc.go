@@ -11,7 +11,7 @@
 // show fragments of other shards outside the replica's slots, which readers must ignore.
 //
 // The description is written last and deleted first. A directory without one is the remainder of an
-// interrupted call, and [Open] deletes it. ADR 0058 explains the design.
+// interrupted call, and [Open] deletes it. docs/design/repair.md explains the design.
 //
 // # Invariants
 //

@@ -33,7 +33,7 @@ import (
 const StopMemTables = 4
 
 // A database with memtables of LargeMemTable has a base level of LargeBaseLevel. Neither saves much
-// without the other (ADR 0097).
+// without the other (docs/design/storage.md).
 const (
 	LargeMemTable  = 256 << 20
 	LargeBaseLevel = 1 << 30

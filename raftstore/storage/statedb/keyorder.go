@@ -10,7 +10,7 @@ import (
 )
 
 // This file lets a large batch read and write in key order, so that each search finds most of its path
-// in the CPU's caches (ADR 0097).
+// in the CPU's caches (docs/design/storage.md).
 
 const (
 	// minAscending is how many lookups in key order make an iterator worthwhile. For scattered keys it

@@ -64,7 +64,7 @@ func (o *Options) flushAfter(tableBytes int64) (time.Duration, uint64) {
 }
 
 // Flusher decides for all groups of a node when the state database is flushed
-// and how far the logs are cut (ADR 0003). One flush serves all groups: what they
+// and how far the logs are cut (docs/design/replication.md). One flush serves all groups: what they
 // had applied before it began is durable after it, so their logs may go up to
 // there.
 //

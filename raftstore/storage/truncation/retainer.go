@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/transport"
 )
 
-// retainer pins each log from the lowest index that a member of its shard still needs (ADR 0032).
+// retainer pins each log from the lowest index that a member of its shard still needs (docs/design/replication.md).
 // The pins yield to the disk guard like those of snapshots. Only the flusher uses it.
 type retainer struct {
 	engine *storage.Engine

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file limits the time in which holds delay a node's writes, and divides it among them (ADR 0108).
+// This file limits the time in which holds delay a node's writes, and divides it among them (docs/design/snapshots.md).
 // A delay is a debt, which passing time repays. Simultaneous delays count once, so any number
 // of ranges can share a lane. Separate lanes keep a short hold from waiting for the debt of a long one.
 //

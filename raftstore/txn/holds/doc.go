@@ -1,5 +1,5 @@
 // Package holds delays the writes in key ranges, so that a reader can find those ranges unchanged
-// (ADRs 0093 and 0108). A node has one [Table], which its writes enter before they take any lock. Holds
+// (docs/design/snapshots.md). A node has one [Table], which its writes enter before they take any lock. Holds
 // are advisory: no result depends on them.
 //
 //   - RG4: a hold lasts at most [MaxHold], and no write waits for longer. The holds of one user delay a

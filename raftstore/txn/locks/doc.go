@@ -13,13 +13,13 @@
 // # The queue
 //
 // On the leader, writes and prepares wait for their [Turn]. The queue only delays proposals, so safety
-// never depends on it, and it is not replicated. ADR 0055 has the reasons for its rules.
+// never depends on it, and it is not replicated. docs/design/transactions.md has the reasons for its rules.
 //
 //   - TX9: a prepare does not overtake an earlier waiter with which it conflicts. A write that takes
 //     no lock goes as soon as its keys are free. A request that is told to retry keeps its place.
 //   - TX10: a transaction may ask to keep its keys reserved if a compare fails. That lasts at most
 //     [MaxReservation], and leaves other requests at least half of the time. Only a node can renew it,
-//     for a command that is still running. Other requests can then get less than half (ADR 0086).
+//     for a command that is still running. Other requests can then get less than half (docs/design/scripts.md).
 //
 // # Goroutines and locks
 //

@@ -1,4 +1,4 @@
-// Package usage estimates how many bytes each storage quota uses in the replicas of one node (ADR 0126).
+// Package usage estimates how many bytes each storage quota uses in the replicas of one node (docs/design/users.md).
 //
 // For each quota, a [Meter] keeps a sample of the keys in memory. A key is in it with a probability that is
 // proportional to its size, and a hash of the key decides that. A put or delete therefore updates the

@@ -11,7 +11,7 @@ import (
 )
 
 // TestAllocationsOfALargePut counts the copies of a value for which a client and three nodes allocate
-// memory: the client's frame, the decoded request, and the log entry on each replica (ADR 0079).
+// memory: the client's frame, the decoded request, and the log entry on each replica (docs/design/storage.md).
 func TestAllocationsOfALargePut(t *testing.T) {
 	const limit = 6.5                               // five copies, each rounded up to whole pages, and what any put allocates
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // each processor has its own part of a pool

@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/node/nodetest"
 )
 
-// This file tests when a cluster that was formed with one shard gets more (ADR 0106).
+// This file tests when a cluster that was formed with one shard gets more (docs/design/sharding.md).
 
 func formatKeys(format string, n int) []string {
 	keys := make([]string, n)
@@ -133,8 +133,8 @@ func TestRequestResultsSplitOneShardOnce(t *testing.T) {
 	})
 }
 
-// Gets with this timeout stay at a busy leader (ADR 0118). Others would be spread over the followers,
-// and a split would then gain nothing (ADR 0120).
+// Gets with this timeout stay at a busy leader (docs/design/reads.md). Others would be spread over the followers,
+// and a split would then gain nothing (docs/design/sharding.md).
 const tooShortToSpread = 500 * time.Millisecond
 
 func TestGetsSplitOneShardOnlyIfItsLeaderIsBusy(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package leadermodel checks the leader leases of ADR 0041 by a breadth-first search of a small model:
+// Package leadermodel checks the leader leases of docs/design/reads.md by a breadth-first search of a small model:
 // one key and three successive leaderships. In every reachable state, a leader that could serve a read
 // under its lease must know the latest committed value.
 //

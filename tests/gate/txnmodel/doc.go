@@ -18,17 +18,17 @@
 //     answer is delayed. Answers arrive at once, because a delay only allows more serial orders.
 //   - Prepares and resolves name one slot, and each slot has its own version counter. Both allow more
 //     behaviors than one message and one counter per shard.
-//   - Each attempt is ordered, parallel or delegated (ADR 0042), in any mix, as during an upgrade. A
+//   - Each attempt is ordered, parallel or delegated (docs/design/transactions.md), in any mix, as during an upgrade. A
 //     fallback is a second attempt. A fence affects one attempt, since any other may give up anyway.
 //   - There is no clock. Recovery may act at any time, even while the coordinator runs, and a
 //     coordinator may give up or die at any time.
 //   - Intents, records and the request table follow their slots through a split or merge.
-//   - A backup sees all shards at one moment (ADR 0010). Its pause of commits is modeled only as a
+//   - A backup sees all shards at one moment (docs/design/backups.md). Its pause of commits is modeled only as a
 //     wait for the transactions that have begun to check a range.
 //
 // # Ranges
 //
-// A range is a set of the three keys. The steps of a check (ADR 0093) are separate for each slot, so
+// A range is a set of the three keys. The steps of a check (docs/design/snapshots.md) are separate for each slot, so
 // any entry, split, merge or loss of history can come between them. One replica may stop applying
 // entries and still be asked. A call whose check fails ends without an effect, which also stands for
 // a false Unchanged. Holds may end, and writes may pass them, at any time. Scenarios without faults and
@@ -36,7 +36,7 @@
 //
 // # Reconciling transactions
 //
-// A run of Begin, Update or View (ADR 0107) gets keys and scans ranges with the same steps as other calls, and
+// A run of Begin, Update or View (docs/design/snapshots.md) gets keys and scans ranges with the same steps as other calls, and
 // joins or moves its moment after each. It may commit after any read, and a serial order must explain
 // all that it has returned by then. The answer of a get tells it the versions of all slots of the shard.
 // Its client may have seen versions of any shards before the call. A run on snapshots opens them in its

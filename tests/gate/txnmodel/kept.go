@@ -1,6 +1,6 @@
 package txnmodel
 
-// This file has the readers whose views the nodes keep (ADR 0104). A kept view is the call's seen.
+// This file has the readers whose views the nodes keep (docs/design/snapshots.md). A kept view is the call's seen.
 
 // offerWindow offers the steps that end the window of each slot which the first check leaves out, and
 // reports whether it has any left.

@@ -1,6 +1,6 @@
 package txnmodel
 
-// This file has the refusal of outdated commits (ADR 0085). Its scenarios only add to the compared
+// This file has the refusal of outdated commits (docs/design/transactions.md). Its scenarios only add to the compared
 // keys, so a value stands for a version.
 
 // onOutdated says what follows when a leader finds that a compared key has changed.

@@ -1,6 +1,6 @@
 package txnmodel
 
-// This file has consistent scans, and the ranges of transactions (ADR 0093).
+// This file has consistent scans, and the ranges of transactions (docs/design/snapshots.md).
 
 // rangeRead is the state of a call that reads a range.
 type rangeRead struct {

@@ -1,6 +1,6 @@
 package txnmodel
 
-// This file has a transaction that reconciles each read with its earlier ones (ADR 0107). A scenario has
+// This file has a transaction that reconciles each read with its earlier ones (docs/design/snapshots.md). A scenario has
 // at most one. It may commit after any read, so the check covers every read that it returns.
 
 // txRead is one read of such a transaction.

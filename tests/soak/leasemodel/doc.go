@@ -1,4 +1,4 @@
-// Package leasemodel checks the cache lease protocol of ADR 0018 by a breadth-first search of a small
+// Package leasemodel checks the cache lease protocol of docs/design/caches.md by a breadth-first search of a small
 // model: one key, up to two clients, two successive leaderships, and messages with any delay. In every
 // reachable state, a client that could serve a hit must have the latest committed value.
 //

@@ -24,7 +24,7 @@ var words = regexp.MustCompile(`[|;#&<>()\x60…,]|"(?:[^"\\]|\\.)*"|'[^']*'|[^\
 func TestTheDocumentationShowsRealCommands(t *testing.T) {
 	var pages []string
 	err := filepath.WalkDir("../../../../docs", func(name string, _ fs.DirEntry, err error) error {
-		if filepath.Base(name) == "adr" { // ADRs also discuss commands that were rejected
+		if filepath.Base(name) == "design" { // the notes also discuss commands that were rejected
 			return fs.SkipDir
 		}
 		if filepath.Base(name) == "node_modules" {

@@ -1,5 +1,5 @@
-// Package lookout lets every node know whether its cluster is still the primary (ADR 0111), and enforces the
-// optional lease (ADR 0112). It needs no quorum and no leader.
+// Package lookout lets every node know whether its cluster is still the primary (docs/design/standby.md), and enforces the
+// optional lease (docs/design/standby.md). It needs no quorum and no leader.
 //
 // A look lists a backup location, and answers the challenges and probes of standbys. A node whose look
 // succeeds tells all others, which postpone their own looks. One node therefore looks while all is well, and

@@ -1,6 +1,6 @@
 // Package removals recognizes the write with which a worker saves again what it has just removed, so that an
 // exceeded quota or a low disk can admit the two requests as one move. They may arrive on any connections and
-// nodes, and name any shards. ADR 0091 has the design.
+// nodes, and name any shards. docs/design/collections.md has the design.
 //
 // Each node notes the removals that it has served in its [Ledger]. Only a node with a refused write asks the
 // others.

@@ -1,4 +1,4 @@
-// Package leasetimers renews and expires the leases of etcd namespaces (ADR 0132).
+// Package leasetimers renews and expires the leases of etcd namespaces (docs/design/namespaces.md).
 //
 // Which leases exist is replicated. When each is due is known only to the leader of its shard, so a renewal
 // is no write. For each leadership, [Timers] scans the shard for namespaces, lists their leases, and then

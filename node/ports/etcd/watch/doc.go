@@ -1,4 +1,4 @@
-// Package watch is etcd's Watch service. ADR 0132 has the design.
+// Package watch is etcd's Watch service. docs/design/namespaces.md has the design.
 //
 // A node has one feed for each namespace that has watchers there. The feed follows the key of the namespace
 // with an ordinary watch, which works on any node and outlasts splits, moves and elections. If a change

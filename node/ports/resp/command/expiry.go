@@ -61,7 +61,7 @@ func (env *Env) parseExpiry(arg []byte, unit timeUnit, name []byte) (e expiry, p
 	if n > math.MaxInt64/unit.millis || n < math.MinInt64/unit.millis || !unit.absolute && millis > math.MaxInt64-now {
 		return e, errInvalidExpiry(name)
 	}
-	// Applications use a huge TTL to mean "never". A shorter one serves as well, and TTL reports it (ADR 0115).
+	// Applications use a huge TTL to mean "never". A shorter one serves as well, and TTL reports it (docs/design/ports.md).
 	longest := state.MaxTTL.Milliseconds()
 	switch {
 	case millis <= 0:

@@ -12,7 +12,7 @@ import (
 )
 
 // This file runs commands on the collections of a view. The commit repeats each command and requires the
-// same reply, so changes to other parts of a collection are no conflict (ADR 0048).
+// same reply, so changes to other parts of a collection are no conflict (docs/design/scripts.md).
 
 // OnCollection reports whether the plan is a single command on one collection.
 func (p *Plan) OnCollection() bool { return len(p.Ops) == 1 && kvop.IsCommand(p.Ops[0]) }

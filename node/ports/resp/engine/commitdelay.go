@@ -4,7 +4,7 @@ import "time"
 
 // A queue client keeps a fixed number of scripts in flight, and sends the next ones as it handles the replies. If
 // the first of those ran at once, the others would wait for its whole commit, and each round would take two. So
-// a connection briefly waits for them (ADR 0061). It only affects speed: with BullMQ's default prefix, one commit
+// a connection briefly waits for them (docs/design/scripts.md). It only affects speed: with BullMQ's default prefix, one commit
 // per round raised the rates by about 70 %. TestScriptsThatArriveOneByOneShareACommit counts the commits.
 //
 // After each hot job, a connection is in one of these states:

@@ -2,7 +2,7 @@
 //
 // A [Session] divides a connection's pipeline into turns, whose operations go directly to the executor. Where
 // that would take many rounds, it forms a job, which is a series of commands. A single command that needs a view,
-// such as a script, is a job too. Jobs of one user that wait in the same queue form a group (ADR 0043).
+// such as a script, is a job too. Jobs of one user that wait in the same queue form a group (docs/design/ports.md).
 //
 // A group reads its keys, runs all commands in order on one view, and commits the changes as one conditional
 // transaction. If there are no changes, it confirms its reads instead. See group.attempt.
@@ -34,7 +34,7 @@
 //   - GC9 Plain commands cannot starve a view, however long it runs, if it can reserve the keys that they change.
 //   - GC10 A burst of commands on one key commits at about the rate that they have one after another.
 //
-// Views read replicas without a quorum (ADR 0061):
+// Views read replicas without a quorum (docs/design/scripts.md):
 //
 //   - LR1 No reply but TRYAGAIN rests on such a read until a commit or a linearizable read has confirmed it.
 //   - LR2 A view has its time from a leader.

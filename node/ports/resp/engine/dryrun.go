@@ -13,7 +13,7 @@ import (
 
 // This file batches the reads of shards that have no replica on this node. A view takes what it has not fetched
 // for absent and continues. That run is discarded, and all that it has asked for is fetched in one round. The
-// number of rounds then depends on how deeply reads depend on each other, and not on how many there are (ADR 0061).
+// number of rounds then depends on how deeply reads depend on each other, and not on how many there are (docs/design/scripts.md).
 
 const (
 	// Guessing begins once a group can expect so many round trips.

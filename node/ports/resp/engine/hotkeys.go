@@ -10,7 +10,7 @@ import (
 )
 
 // This file finds the commands that would keep conflicting on collections. Those of one family share a
-// queue on each node, and the nodes take turns (ADR 0048). It only affects speed.
+// queue on each node, and the nodes take turns (docs/design/scripts.md). It only affects speed.
 
 const (
 	// A collection is hot after a conflict, or so many commits of views, in this period and the last.

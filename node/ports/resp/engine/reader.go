@@ -13,7 +13,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file decides which replica answers the reads of a view (ADR 0061).
+// This file decides which replica answers the reads of a view (docs/design/scripts.md).
 
 const (
 	// catchUpTimeout is how long a view waits for the local replica before it asks the leader.

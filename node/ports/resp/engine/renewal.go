@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/node/ports/resp/command"
 )
 
-// This file keeps the reservation of a command that runs alone until its commit (ADR 0086).
+// This file keeps the reservation of a command that runs alone until its commit (docs/design/scripts.md).
 
 const (
 	renewalInterval = maxReservation / 4

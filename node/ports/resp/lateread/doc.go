@@ -1,6 +1,6 @@
 // Package lateread keeps the replies of streams that were too late for their XREADGROUP. That command has
 // replied with the entries of its other streams, and the consumer's next one gets what is kept here, on any
-// connection to the node. ADR 0091 has the design.
+// connection to the node. docs/design/collections.md has the design.
 //
 // # Invariants
 //

@@ -1,4 +1,4 @@
-// Package notify turns the delete and expire events of a watch into Redis keyspace notifications (ADR 0116).
+// Package notify turns the delete and expire events of a watch into Redis keyspace notifications (docs/design/ports.md).
 //
 // Each node has a [Notifier], which serves only the subscribers on that node. A connection is a [Listener]
 // for as long as it has a subscription that [Concerns] notifications. Queues and their limits are those of

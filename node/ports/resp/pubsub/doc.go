@@ -1,5 +1,5 @@
 // Package pubsub delivers the messages of Redis clients to subscribers on all nodes, without Raft.
-// ADR 0047 has the design and its costs.
+// docs/design/ports.md has the design and its costs.
 //
 // Each node has a [Broker], and each pair of brokers has one ordered stream, a link. A broker announces
 // how many subscribers it has for each topic, so every node can count receivers by itself and sends a

@@ -29,7 +29,7 @@ const (
 )
 
 // The long strings of a result may exceed maxMemory by this much. A script that has decoded and stored the
-// largest job can then still return both forms of it (ADR 0091).
+// largest job can then still return both forms of it (docs/design/collections.md).
 const (
 	maxResultExcess = 32 << 20
 	longResult      = 4 << 20

@@ -1,5 +1,5 @@
 // Package sentinel lets the nodes agree on a master for each name that Redis Sentinel clients ask for.
-// ADR 0087 has the reasons.
+// docs/design/ports.md has the reasons.
 //
 // Names are hashed into a fixed number of groups. Each node holds a table with the master of each group,
 // and merges it with those of its peers. Every node serves every key, so the table is kept in memory and

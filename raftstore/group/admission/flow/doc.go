@@ -1,11 +1,11 @@
-// Package flow slows writes down to the rate that a shard's replicas can absorb (ADR 0033).
+// Package flow slows writes down to the rate that a shard's replicas can absorb (docs/design/overload.md).
 //
 //   - A [Budget] turns samples of a node's state database into the rate that the node can take, and
 //     [Share] divides that among its replicas.
 //   - An [Intake] belongs to a replica. It lowers the share while the replica is behind, which gives
 //     the budget that the replica reports to its leader.
 //   - A [Gate] belongs to a replica too. It declines the entries that exceed the share or, if the
-//     replica is [Needed] for the quorum, defers applying them (ADR 0054).
+//     replica is [Needed] for the quorum, defers applying them (docs/design/overload.md).
 //   - A [Selector] belongs to a leadership. It picks the lowest budget, but exempts one follower that
 //     is much slower than the others.
 //   - A [Pacer] tells the proposer how long to wait to stay within that limit.

@@ -1,4 +1,4 @@
-// Package gaps lets scans and reads of collections seek across deleted records (ADRs 0066 and 0121).
+// Package gaps lets scans and reads of collections seek across deleted records (docs/design/collections.md and docs/design/storage.md).
 //
 // Pebble steps over tombstones and old versions one by one until a compaction drops them. When a read has
 // passed many, this package remembers the span as a gap, which has no live key. Later reads skip it. Setting a

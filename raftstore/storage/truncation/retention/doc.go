@@ -1,4 +1,4 @@
-// Package retention decides how much of a shard's Raft log its members still need (ADR 0032).
+// Package retention decides how much of a shard's Raft log its members still need (docs/design/replication.md).
 //
 // The leader works out the lowest index that any member lacks and announces it in its heartbeats.
 // Every replica then retains its log from that index, so a member that returns after an outage

@@ -30,7 +30,7 @@ type restoredAccess struct {
 }
 
 // mergeAccess adds the saved users and roles that a table lacks, and raises its mode to at least
-// the saved one. It never replaces an entry or weakens the mode (ADR 0017).
+// the saved one. It never replaces an entry or weakens the mode (docs/design/restores.md).
 func mergeAccess(table, saved *adminv1.AccessTable) *restoredAccess {
 	saved = proto.CloneOf(saved)
 	mergeDeletions(table, saved)

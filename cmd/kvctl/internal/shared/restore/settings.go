@@ -14,7 +14,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// restoreSettings adds the saved settings that the cluster has no value for (ADR 0017), and returns
+// restoreSettings adds the saved settings that the cluster has no value for (docs/design/restores.md), and returns
 // those that now equal the backup's. It follows the keys, because a lower limit could reject older
 // values, and disabled splits would slow the restore down.
 func restoreSettings(ctx context.Context, env *cmdenv.Env, saved map[string]string) (map[string]string, error) {
