@@ -71,7 +71,7 @@ func shareAt(pressure, floor float64) float64 { return 1 - (1-floor)*pressure }
 //   - Busy, at 1. Each kind keeps its floor, so that all work ends however long the clients stay.
 //
 // The floors differ, because a second of each kind costs the clients a different amount.
-// docs/reference/performance.md has what clients keep beside each.
+// The rows verify-share, restore-share and delete-share of "make bench-large" measure that.
 //
 // A shard that lacks a copy is in danger, so a repair must not stay at its floor on a large node merely
 // because it has clients. [Budget.RepairPressure] therefore corrects the pressure by what they lose.

@@ -56,9 +56,26 @@
 //
 // # The table
 //
-// docs/reference/performance.md describes the method of the table command, and table_rows.go lists its
-// rows. A request is written once, against a small interface such as lister, and each way to reach a
-// system implements those that it can.
+// The table command starts etcd and two clusters of three nodes. One has the defaults, and the other
+// keeps six shards. table_rows.go lists the rows. A request is written once, against a small interface
+// such as lister, and each way to reach a system implements those that it can.
+//
+// CPU times include the background work during a turn. Bytes written per byte count from the start of a
+// row until the servers are idle, and hold only if the row fills several memtables. Puts of 4 KiB and
+// more overwrite 4,000 keys, in rounds that are three times as long.
+//
+// etcd has its default settings and a larger quota. The counterparts are:
+//   - The Go client: etcd's, which knows all members.
+//   - gRPC, and gets and puts on the plain Redis port: gRPC on one member. Both systems have their
+//     clients spread evenly over the servers.
+//   - HTTP: the JSON gateway. kvctl: etcdctl. Both of these programs start for each request.
+//   - Client.Update: the serializable STM of etcd's client.
+//   - Getting or putting many keys: one transaction.
+//   - A TTL or an ephemeral key: a new lease for each key. A lock: concurrency.Mutex.
+//   - A listing with a limit: the same, but etcd also counts all keys of the range.
+//   - A snapshot: reads at the revision of the first one.
+//   - Commands that etcd lacks: one Redis server with appendfsync always. The Go callers limit its rate,
+//     so the redis command shows a wider gap.
 //
 // # Cache leases
 //
@@ -104,7 +121,19 @@
 // # Large data
 //
 // The large command, unlike the others, runs one cluster at a time, and a new one in every round.
-// docs/reference/performance.md describes its rows.
+// With -together, it keeps one for each system. Keys have the form obj/ID/0 to obj/ID/9, with a random ID
+// and 256 random bytes, and are written in random order. Every row starts on idle servers, and checks its
+// result. The rows are:
+//   - load: batches of 100 keys from 32 clients, and the bytes that a server writes until it is idle.
+//   - get, put, list: requests from 32 clients for 4 s. With the suffix -tag, the ID is a hash tag.
+//   - backup, verify, export, scan, delete, import: one kvctl command on all keys.
+//   - restore-new: cluster init --from, until three replicas have everything.
+//   - restore-live: backup restore --prefix into a running cluster.
+//
+// These run only if they are named:
+//   - restore-log: a full restore into a cluster that is already formed.
+//   - restore-new-killed, restore-log-killed: the same while kvctl is killed three times and a node twice.
+//   - verify-share, restore-share, delete-share: the share of their rate that 16 clients keep meanwhile.
 //
 // # Ephemeral keys
 //

@@ -26,8 +26,8 @@ const (
 //
 // No fixed size suits both kinds of loop. With 64 items, a node examines 64 keys for a loop that leaves
 // after five, and 5 with Limit(5). With 8 items, a listing of ten keys takes a second round trip.
-// docs/reference/performance.md has a figure for each, which "make bench-ranges" and "make bench-peers"
-// measure.
+// The first case is a row of "make bench-ranges", and the second is one of
+// "make bench-table".
 //
 // Its only state is the size. A loop that leaves early sets that to a quarter more than it has consumed,
 // so the node examines 8 keys in the case above. A loop that reaches the end can only raise it. It grows

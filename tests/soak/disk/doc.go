@@ -15,6 +15,5 @@
 // ends it. Nodes and file servers are killed by the kernel when it dies.
 //
 // The bounds in seconds are the product's promises (2 s, 15 s, 30 s) with room for
-// a busy machine; the figures themselves are logged, and stand in
-// docs/reference/performance.md.
+// a busy machine; the figures themselves are logged.
 package disk
