@@ -200,6 +200,14 @@ package client
 //     even its progress, is closed and continued elsewhere.
 //   - P7: C1 to C3, in client/internal/readcache. No older fact replaces a newer one, none comes in that an
 //     acknowledged write of the same client has made old, and age counts from the request.
+//   - EK6: after its first write of a key, a client never changes or deletes another writer's key.
+//   - EK7: keep-alives go to every voter of the shards that have the client's keys, and their responses
+//     report each change of those voters. A new leader could otherwise evict live keys.
+//   - EK8: an exclusive registration ends before its key can expire.
+//   - CN1: a client closes a connection only while it carries no call, scan, watch or cache lease, and
+//     sends nothing on it after that check. A write could otherwise be left in doubt.
+//   - CN2: an idle client keeps one connection to a member of the cluster, and fetches the shard map when
+//     the nodes change. It could otherwise be left without any node that it knows.
 //
 // # Bounds
 //

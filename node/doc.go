@@ -42,7 +42,10 @@
 // # Invariants
 //
 //   - F1 (see package formation): nothing starts before all accepted one plan.
-//   - F3: a shard's absence from the map deletes nothing here.
+//   - F3 (see package raftstore): a shard's absence from the map deletes nothing here.
+//   - F4: after a node starts, none of its replicas stands for election until the node has compared shard
+//     maps with a majority of the nodes or waited 5 seconds. Otherwise lost nodes that return could lead a
+//     shard that was recovered without them.
 //   - N1: a replica is created only when the map names it on this node, its record
 //     is unchanged since the shard was created, and no local record covers its slots.
 //   - N2: the map held here only rises in epoch, and is of this node's cluster.
@@ -55,4 +58,6 @@
 //     A level below shardmap.OldestLevel counts as that one (package migrate).
 //   - N6: a shard that has lost its majority is recovered from one replica only, the one
 //     that is written down first (package controller).
+//   - HF8: a node deletes no history for its age or for history-bytes until it has a shard map and has
+//     asked its peers for a newer one, unless the history is off under its stored map.
 package node

@@ -53,12 +53,19 @@
 //
 //   - P1: nothing is acknowledged before its entry is committed, and an entry counts for a majority
 //     only where the log database has synced it.
-//   - L2: a new descriptor is flushed before its log begins, and the log begins before the replica
-//     acts. An ingestion is marked in the log database before it starts. A removal deletes the log and
-//     the votes first, and the descriptor last. A merge is flushed before the right shard's log is
-//     deleted. Only the child of a split has a log before its descriptor is flushed, and its parent's
-//     log stays until then (see splitOff).
-//   - F3: only Retire removes a replica, and it may come before the replica exists.
+//   - L2: a new descriptor is flushed before its log begins, and the log begins before the replica acts. An
+//     ingestion is marked in the log database before it starts. A removal deletes the log and the votes
+//     first, and the descriptor last. A merge is flushed before the right shard's log is deleted. Only the
+//     child of a split has a log before its descriptor is flushed, and its parent's log stays until then
+//     (see splitOff). Startup can complete each of these after a crash. A log without its descriptor cannot
+//     be replayed, and a descriptor without its log could vote twice in one term.
+//   - F3: only Retire removes a replica, and it may come before the replica exists. Absence from the shard
+//     map deletes nothing, because the map may be stale. A replica is retired when its shard's leader does
+//     not list it and the shard has all its voters. Until then it is quarantined.
+//   - G1: while a replica on a node covers a slot, no other replica of that slot is created there, not even
+//     an empty one. An empty child of a split could otherwise vote, and then have its term reset when the
+//     split is applied, which would allow two leaders.
+//   - LH6: a node that most of its peers cannot reach gives up its leaderships without the controller.
 //
 // # Goroutines and locks
 //

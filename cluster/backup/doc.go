@@ -62,4 +62,14 @@
 // # Goroutines
 //
 // Checking and pruning have one for each slot directory and each object in hand, and wait for them.
+//
+// # Invariants
+//
+//   - BK2: pruning removes a pack from a slot directory only if no running backup can use it (--free-now
+//     leaves that to the operator), and it has read every remaining index of that slot. A backup whose
+//     indexes list a missing pack displaces no other.
+//   - BK4: backups and segments with collections or other databases have a format that readers without them
+//     refuse. Nodes refuse such a reader of a cut.
+//   - BS9: no single clock decides what a restore returns or which backup is removed. Times come from a
+//     majority of clocks, and positions correct all others.
 package backup

@@ -7,4 +7,9 @@
 //
 // To add a problem, declare its [Code], return it from a check that findProblems calls, and
 // describe it in docs/troubleshooting.md.
+//
+// # Invariants
+//
+//   - MT3: a node is reported as safe to stop only if it leads nothing, has no learner, and each of its
+//     shards has a quorum of current voters on other nodes that are not cordoned.
 package health

@@ -3,4 +3,9 @@
 //
 // It keeps no state, because each node tells where its shard continues. [Job.Run] has one goroutine
 // for each stream, and waits for them.
+//
+// # Invariants
+//
+//   - SD1: a seeded shard serves all of its backup's strings, or does not exist.
+//   - SD2: a resumed seed has the same contents as an uninterrupted one.
 package seed

@@ -22,4 +22,9 @@
 //
 // One per shard that is being compared, within the limit of [Queues], and one per replica and
 // attempt. Whoever starts one waits for it.
+//
+// # Invariants
+//
+//   - VR1: a shard is reported as equal only after its metadata and each of its slots have been compared on
+//     each of its replicas.
 package verify

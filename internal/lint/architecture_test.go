@@ -149,6 +149,7 @@ func brokenLinks(tree fs.FS, page string) (messages []string) {
 func manualPages(t *testing.T, tree fs.FS) []string {
 	t.Helper()
 	pages := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "internal/README.md", "tests/README.md", clientPage, clusterPage, nodePage, raftstorePage}
+	pages = append(pages, "tests/console/README.md", guaranteesPage, prefixesPage)
 	err := fs.WalkDir(tree, "docs", func(name string, _ fs.DirEntry, err error) error {
 		if path.Base(name) == "node_modules" {
 			return fs.SkipDir

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-const invariantsPage = "docs/internals/invariants.md"
+const guaranteesPage = "internal/lint/testdata/guarantees.md"
 
 var (
-	// named matches a test in docs/internals/invariants.md: an optional directory and a function.
+	// named matches a test in guaranteesPage: an optional directory and a function.
 	named = regexp.MustCompile("`(?:([a-z0-9/]+)\\.)?(Test[A-Z]\\w*)`")
 	// namedRule matches a rule that stands for the tests with its ID in their names.
 	namedRule = regexp.MustCompile("`([A-Z]+[0-9]+)`")
@@ -34,21 +34,21 @@ func unproven(page string, dirs map[string][]string) (messages []string) {
 	for line, columns := range tableRows(page) {
 		tests := named.FindAllStringSubmatch(columns[len(columns)-1], -1)
 		if len(tests) == 0 {
-			messages = append(messages, fmt.Sprintf("%s:%d: promises %q and names no test that shows it", invariantsPage, line, strings.TrimSpace(columns[0])))
+			messages = append(messages, fmt.Sprintf("%s:%d: promises %q and names no test that shows it", guaranteesPage, line, strings.TrimSpace(columns[0])))
 		}
 	}
 	for i, line := range strings.Split(page, "\n") {
 		for _, m := range named.FindAllStringSubmatch(line, -1) {
 			switch dir, found := m[1], dirs[m[2]]; {
 			case dir == "" && len(found) > 1:
-				messages = append(messages, fmt.Sprintf("%s:%d: %s is in %v: say which, as in `%s.%s`", invariantsPage, i+1, m[2], found, found[0], m[2]))
+				messages = append(messages, fmt.Sprintf("%s:%d: %s is in %v: say which, as in `%s.%s`", guaranteesPage, i+1, m[2], found, found[0], m[2]))
 			case len(found) == 0 || dir != "" && !slices.Contains(found, dir):
-				messages = append(messages, fmt.Sprintf("%s:%d: there is no test %s: name the one that shows the promise now", invariantsPage, i+1, m[0]))
+				messages = append(messages, fmt.Sprintf("%s:%d: there is no test %s: name the one that shows the promise now", guaranteesPage, i+1, m[0]))
 			}
 		}
 		for _, m := range namedRule.FindAllStringSubmatch(line, -1) {
 			if !tested[m[1]] {
-				messages = append(messages, fmt.Sprintf("%s:%d: no test has %s in its name", invariantsPage, i+1, m[1]))
+				messages = append(messages, fmt.Sprintf("%s:%d: no test has %s in its name", guaranteesPage, i+1, m[1]))
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func tableRows(page string) map[int][]string {
 }
 
 func TestPromisesAreShownByTests(t *testing.T) {
-	page, err := os.ReadFile("../../" + invariantsPage)
+	page, err := os.ReadFile("../../" + guaranteesPage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestPromisesAreShownByTests(t *testing.T) {
 		t.Error(message)
 	}
 	if n := len(tableRows(string(page))); n < 70 {
-		t.Errorf("%s has %d promises: the tables are not read", invariantsPage, n)
+		t.Errorf("%s has %d promises: the tables are not read", guaranteesPage, n)
 	}
 }
 

@@ -35,15 +35,27 @@
 //
 // These defects of version 1.7.3 are handled without a fork:
 //
-//   - S1: its heartbeat fast path changes the term and the state on another goroutine (upstream
-//     #695). The transport never calls it, so heartbeats queue behind Raft's syncs, except those that
-//     the transport answers during an append. LeaderLeaseTimeout therefore equals HeartbeatTimeout.
-//   - S2: followers may commit past what was verified, so the transport clamps the index.
-//   - S3: a vote is two writes (upstream #661), which logstore makes one.
+//   - S1 (see package transport): its heartbeat fast path changes the term and the state on another
+//     goroutine (upstream #695). The transport never calls it, so heartbeats queue behind Raft's syncs,
+//     except those that the transport answers during an append. LeaderLeaseTimeout therefore equals
+//     HeartbeatTimeout.
+//   - S2 (see package transport): followers may commit past what was verified, so the transport clamps the
+//     index.
+//   - S3 (see package logstore): a vote is two writes (upstream #661), which logstore makes one.
 //   - S4: VerifyLeader counts answers to requests that were sent before the call. Neither it nor
 //     Barrier nor Raft's lease is used.
 //
 // Raft also has states that it cannot leave. The transport therefore offers no pipeline and holds
 // appends back while a follower does not respond, and no future is waited for. Package watchdog covers
 // the states that are not known.
+//
+// # Invariants
+//
+//   - AD9: a leader refuses a write for a quota or a low disk only if no attempt of its request is applied
+//     or in flight there.
+//   - F2: a membership change or split names the epochs that it was planned for and is rejected at any
+//     others. A late command from a paused controller could otherwise apply to different members.
+//   - V1: a repair that gives up writes raises the shard's version above theirs and empties its watch
+//     buffers. Otherwise watches, backups and caches would take the lost writes for part of the shard's
+//     history.
 package group

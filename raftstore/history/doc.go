@@ -20,4 +20,15 @@
 //
 // One goroutine writes, syncs, repairs and deletes files, and [Store.Close] waits for it. Reads and
 // imports run on their callers' goroutines. No lock is held during I/O.
+//
+// # Invariants
+//
+//   - HF1: a position is served from the history files only if they cover every version from it to the
+//     present. Each frame names the version that it follows, so damage or a failed write is a gap that no
+//     reader passes.
+//   - HF2: changes are queued for the files before their batch is committed, and the files are synced
+//     before each flush of the state. A restart replays the rest from the Raft log.
+//   - HF3: no file covers the versions that a discard skips. By HF1, no earlier position is served.
+//   - HF7: the history files count as free space. They are deleted before a write, a snapshot or a start
+//     lacks space, and before the ballast is spent.
 package history

@@ -17,8 +17,10 @@
 //     An expired lease is never valid again.
 //   - CL4: a write is proposed only when its keys have no callbacks. A callback that was granted ends
 //     only by the holder's acknowledgement or by the expiry of its lease, never by a broken stream.
-//   - CL5: only the blocked operation waits. The proposer and the other writes of its batch do not.
-//   - CL6: a new leader blocks writes under the replicated prefixes for [Hold].
+//   - CL5: only the blocked operation waits. The proposer and the other writes of its batch do not. A
+//     blocked transaction keeps its locks in other shards.
+//   - CL6: a new leader blocks writes under the replicated prefixes for [Hold]. Recovering or recreating a
+//     shard waits that long first, because the prefixes may be unknown.
 //   - CL7, in the client: a lease counts from when its request was sent, and an acknowledged
 //     revocation also covers the answers that are still on their way.
 //   - CL8: slots leave a shard only while it has no prefixes.

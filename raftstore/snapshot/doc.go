@@ -42,10 +42,13 @@
 //   - SN4: one staging per replica is being received at a time, and few per node.
 //   - SN5: what is announced and has not come yet fits the disk, as its guard sees it.
 //     A failed write refuses the transfer and leaves nothing behind.
-//   - SN6: an interrupted staging is continued only with files of the same view.
-//   - SN7: a leader adopts only a view whose last entry is in its log.
-//   - SN9: unused views and interrupted stagings are bounded and expire.
-//   - SN10: only a repair exceeds the rate, and only if that is elastic. It never gets less.
+//   - SN6: an interrupted transfer keeps its synced files, and continues only with files of the same view.
+//     Files from different indexes would form a state that no replica ever had.
+//   - SN7: a leader installs a view, whoever sends it, only if its own log has the view's last entry. Raft
+//     continues from that index.
+//   - SN9: unused views and interrupted stagings are bounded, expire, and yield when disk space is low.
+//   - SN10: only a repair exceeds snapshot-rate, and only while that is auto. Its limit is never lower than
+//     that rate. As an exception, a node has no limit while a quorum waits for a slow follower's snapshot.
 //   - SN11: repairs go before other transfers, but every transfer keeps its receiver from giving up.
 //
 // # Goroutines and locks

@@ -48,9 +48,20 @@
 //     arrives while its caller may wait gets the first one's answer.
 //   - RS4: the request table in memory is a function of its keys on disk. How
 //     entries were batched and when a replica restarted shows in neither.
-//   - RS5: the records of a collection are reclaimed only after its key has stopped naming it.
+//   - RS5: the records of a collection are reclaimed only after its key has stopped naming it. That is the
+//     key in its owner record, which a rename changes.
 //   - RS6: every attempt of a command on a collection gets its whole reply, whatever the size, unless
 //     it is part of a transaction over several slots.
+//   - RS7: a reply that is stored for RS6 is deleted when its request is closed. An operation that cannot
+//     write stores none.
+//   - RS8: the expiration index keeps the entry of every key with a TTL. Other entries are removed in the
+//     background, without waiting until they are due.
+//   - EV1: a write that replaces a key that is due expires it first. A scan hides keys only by a time that
+//     no entry in flight precedes, and none that was locked then. A transaction commits only after the keys
+//     that its scans have hidden are removed.
+//   - EV2: whether a change has its previous value depends only on its entry and the state before it.
+//   - EK1: a shard has a registration for exactly the keys whose values are marked as ephemeral.
+//   - EK2: an eviction removes only the registration for which it was decided.
 //
 // Positions, versions and table pages are checked when written and again when
 // read: positions only rise, versions and shard time never fall, and no page is

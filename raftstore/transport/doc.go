@@ -73,16 +73,30 @@
 //
 // # What raft gets
 //
-//   - S1: SetHeartbeatHandler does nothing; heartbeats pass through Consumer, so
-//     that only raft's main loop touches term, state and log.
-//   - S2: the commit index of an append is no higher than the last entry that it
-//     shows to be the leader's.
-//   - S5: a candidate is not rejected for being absent from the local configuration.
-//   - S6: the empty append that announces a commit early names the committed entry (announce.go).
-//   - S7: a replica is not sent its own removal before that is committed (removal.go).
+//   - S1: SetHeartbeatHandler does nothing; heartbeats pass through Consumer, so that only raft's main loop
+//     touches term, state and log. The fast path could produce two logs with equal terms and different
+//     entries.
+//   - S2: the commit index of an append is no higher than the last entry that it shows to be the leader's.
+//     Otherwise a follower could commit a stale suffix of its log.
+//   - S5: a replica votes even for a candidate that its own configuration does not list as a voter, except
+//     in a leadership transfer. Otherwise a follower that has missed a move could never elect the new
+//     member, which may be the only one with the whole log.
+//   - S6: an append that announces a commit early names the committed entry, by index and term, as both its
+//     previous entry and its commit index. Otherwise a follower could commit a stale suffix of its log.
+//   - S7: a leader does not send a replica its own removal before that entry is committed. Otherwise the
+//     replica would neither campaign nor vote for the others, who may need its vote if the leader fails.
 //   - An RPC whose group cannot take it is refused: unknown or retired replica,
 //     full queue, closing. Nothing here waits for one group.
 //   - Entries that do not follow each other without a gap never reach raft.
+//   - L4: a snapshot never reaches Raft if it is at or below the applied index or if its last entry is
+//     already in the log. This is checked when it is offered, before Raft receives it, and when Raft starts
+//     reading it, and the leader is told that the follower has it. Raft does not check, and would move
+//     backward or forget a membership change.
+//   - F5: a follower applies a split that is in its log before it accepts a later snapshot. Until the new
+//     shard has a leader, the parent keeps its replicas and is not split or merged. The follower's copy of
+//     the transferred slots may be one of only two.
+//   - HN1: a follower campaigns when its leader has been silent for the election timeout. Ties are broken
+//     in the pre-vote, which is never granted against Raft.
 //
 // There is no append pipeline. Raft then sends one append at a time to each
 // follower and starts the next as soon as the answer is there; entries written

@@ -75,6 +75,27 @@
 // stands for a leader that has not noticed time passing. Disks hang, freeze and slow
 // down above Pebble (rule M1): before a sync of the log, or before entries are applied.
 //
+// # Features
+//
+//   - settings, factors, maintenance: changes of settings and of the replication factor, cordons and
+//     compactions.
+//   - moves: concurrent moves, and failovers of the controller.
+//   - ephemeral: ephemeral keys of live clients and of a dead one.
+//   - purges: purges of deleted values from the history.
+//   - delete-jobs: range deletes whose keys are rewritten; never with purges.
+//   - quotas: a tenant that keeps reaching its storage quota. It also has a lock, an ephemeral key and a
+//     read-through cache.
+//   - leader-leases: leader leases, with forced elections and drifting clocks.
+//   - spread-gets: gets that followers serve for busy leaders, beside expirations and transactions.
+//   - ports: registers and counters that gRPC, HTTP and Redis clients share.
+//   - scripts: registers that are read and written by scripts; never with ports.
+//   - pipelines: long Redis pipelines across shards.
+//   - queues, consumer-groups: job queues, and consumer groups whose workers forget entries.
+//   - trims: large trims of a list and a sorted set in scripts, with writes into the removed ranges.
+//   - notifications: subscribers to expirations.
+//   - sentinel: Sentinel clients that follow +switch-master.
+//   - etcd: the clients of the kind etcd, in the default namespace.
+//
 // # Liveness
 //
 // During five seconds of ordinary faults, one node crashes, loses links, or gets a full, slow, hung
@@ -134,4 +155,13 @@
 // With cache leases, monotonic clocks run 9% too fast or too slow, so a node's advances by at most
 // 1.198 s while a client's advances by 1 s. The checkers then extend staleness bounds and allow early
 // expirations. Both make sim KIND=leases N=50 and make leases fail with fewer than a million hits.
+//
+// # Invariants
+//
+//   - M1: nothing waits below Pebble. Pebble holds a mutex during some file operations, and a goroutine
+//     that waits for a mutex stops virtual time. Delays are injected above Pebble instead. A write stall
+//     holds such a mutex too, so random scenarios do not limit the number of memtables. The tests of
+//     raftstore cover stalls, with one shard or in real time.
+//   - M2: a simulated crash cuts the node's connections, then copies what its disk has synced, and only
+//     then closes the node. Nothing that the copy lacks can therefore have left the node.
 package sim

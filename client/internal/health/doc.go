@@ -8,4 +8,9 @@
 // The grade only chooses among nodes. A wrong one costs time, but never correctness.
 //
 // The package has no goroutine and reads no clock. Times count from any fixed moment.
+//
+// # Invariants
+//
+//   - HN3: a response stays due after its call has ended. A node that answers pings is not silent. Lasting
+//     slowness causes few pings.
 package health

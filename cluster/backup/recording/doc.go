@@ -16,4 +16,11 @@
 // # Goroutines
 //
 // Follow has one for the watch, one for a mark and one for its auditor, and waits for them.
+//
+// # Invariants
+//
+//   - BS8: a time counts as recorded only when every shard's changes have reached it. Pruning keeps the
+//     segments that lead there, however late they were written.
+//   - BS10: a recording has a gap where the cluster has lost its last changes, and no restore applies those
+//     to the backups that follow the gap.
 package recording

@@ -23,4 +23,11 @@
 // # Goroutines
 //
 // Restore has one for each stream and each write under way, and waits for them.
+//
+// # Invariants
+//
+//   - BK3: a collection is copied from one snapshot. While a restore or import has written only a part of
+//     it, it refuses every command on its elements. A restore selects it by its name at the restored time.
+//   - BK7: a resumed restore skips a key only if the cluster has it with the version that the restore
+//     wrote, or with the same value and TTL.
 package restores

@@ -11,4 +11,10 @@
 //
 // Create has one for each slot range that it reads at a time, and up to two for each node. A Worker has one
 // for each task, which reports to the coordinator. Both wait for theirs.
+//
+// # Invariants
+//
+//   - BK1: a manifest is written only if the ranges that were read cover every slot exactly once.
+//   - BS12: a backup reuses a pack only after comparing it with its checksum. A schedule may rely on a
+//     check for a day.
 package writing

@@ -17,7 +17,10 @@
 // Invariants:
 //
 //   - BK8: all processes follow one plan. A new plan has a new version of the mark, and so excludes them.
+//     They read the same backup and segments, with the same time and options.
 //   - BK9: once a step is claimed again or the restore has ended, its earlier holder can write nothing.
-//   - BK10: the restore is complete only when every step is done.
+//     This covers keys, users and settings, whatever the clocks say.
+//   - BK10: the restore is complete only when every step is done. The settings and users follow all parts,
+//     and no process succeeds earlier.
 //   - BK11: the slots of a mark serve no client, and have no write that was acknowledged before it.
 package restoresteps

@@ -3,4 +3,8 @@
 //
 // The package decides whether this node may seed a shard. The tables are built in package snapshot,
 // whose staging directory bounds the concurrent seeds and their disk space.
+//
+// # Invariants
+//
+//   - SD3: a node seeds a shard only if a majority confirms its clock.
 package seeding

@@ -23,4 +23,22 @@
 // other procedures, excludes all operations. It interrupts them instead of waiting, which is as safe
 // as a failover, and they resume afterwards. Whoever takes a lock first settles an abandoned merge.
 // [Controller.Recover] is the exception: it must work while the system shard has no leader.
+//
+// # Invariants
+//
+//   - PM7: a shard has one operation at a time. The placement lock excludes all of them by interrupting
+//     them, so it never waits for a transfer.
+//   - LC3: uneven load causes no split for balance if the shards could be divided evenly by size.
+//   - LC4: a load that comes and goes soon stops changing the layout, because each repeated split for load
+//     lasts longer.
+//   - MT1: a cordoned node gives its leaderships to voters that would serve as well, and only to those. It
+//     still votes and can be elected.
+//   - MT2: a cordoned node receives no replicas and is not declared dead. Only the controller expires a
+//     cordon, by the system shard's time.
+//   - LH7: once a node that most of its peers cannot reach leads nothing (LH6), its replicas are replaced
+//     like those of a dead node, whatever gossip says.
+//   - SL4: a node that is marked as slow gives up its leaderships as a cordoned one does (MT1), but never to
+//     a cordoned node.
+//   - HF6: a move of a healthy shard removes the old voter only when no other replica needs history from
+//     it, or when the fetch has stalled.
 package controller

@@ -16,14 +16,18 @@
 //   - PM3: balancing stops where nodes differ by one, and begins where they differ by two; by
 //     weight it begins where an exchange gains a fifth of what a node should hold. A cluster at
 //     rest stays so.
-//   - PM4: a node sends one snapshot at a time and receives one, or two for repairs, which go first.
+//   - PM4: a node sends one snapshot at a time and receives one, or two for repairs, which go first. No
+//     rebalancing starts while a repair waits.
 //   - PM5: a node that is away pauses only its own shards, and its return undoes no move.
 //   - PM6: a move keeps its source, unless its target is unfit or a repair needs the shard.
 //   - PM8: with uniform keys, splits, moves and leader transfers come to rest at two to four
 //     shards per node, and no node then leads or holds more than 1.25 times the mean.
-//   - PM9: a restart, a drain or the replacement of a node never causes a split and then a merge.
-//   - PM10: copysets never cost a zone, and a repair does not wait for a node of the right set. At
-//     rest, each replica of a data shard is in its shard's set or on a node that is in no set.
-//   - PM11: a reshard ends at the slot ranges of a new cluster, and freezes no slot twice.
+//   - PM9: a restart, a drain or the replacement of a node never causes a split and then a merge, and a
+//     number of shards that an operator chose holds until the cluster grows.
+//   - PM10: copysets never cost a zone, and a repair does not wait for a node of the right set. At rest,
+//     each replica of a data shard is in its shard's set or on a node that is in no set. An upgrade does
+//     not turn copysets on.
+//   - PM11: a reshard ends at the slot ranges of a new cluster, and freezes no slot twice unless a merge
+//     fails. Nothing else undoes its steps.
 //   - PM12: a reshard merges no shards that would be split again for their size or a table.
 package placement

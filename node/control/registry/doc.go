@@ -1,6 +1,7 @@
 // Package registry says how the cluster's own truth is kept in the system shard:
 // which keys there are, how their values are encoded, and how a shard map comes
-// out of them.
+// out of them. These are the main keys. The others, such as those of jobs, moves and
+// events, are declared beside their encodings.
 //
 //	cluster        how the cluster was formed, and its current replication factor
 //	node/<id>      a member node and its addresses

@@ -4,5 +4,6 @@
 // it on every node for a client that talks to one node only, as on the HTTP port. Neither keeps any
 // state: the timers are in package ephemeral.
 //
-// EK5: an owner belongs to a user. Nobody else can renew, list or delete its keys by naming it.
+// EK5: an owner belongs to a user. Nobody else can renew, list or delete its keys by naming it. Only a node
+// may act on behalf of another user.
 package keepalive

@@ -16,4 +16,9 @@
 //
 // A tracker runs one goroutine while it watches something, and at most one probe per node. It sends
 // nothing while attempts are answered promptly. Its mutexes are leaves.
+//
+// # Invariants
+//
+//   - HN2: a node leaves a replaced leader at once only if the request can be repeated without loss, and
+//     otherwise when that leader is silent. A repeated write stays in doubt until a shard decides it.
 package leadersearch

@@ -15,6 +15,8 @@
 //
 // # Invariants (F1)
 //
+//   - F1: a cluster is formed from one stored plan, and a node rejects any other plan. Two attempts must
+//     not form two clusters.
 //   - F1a: a node accepts one plan, ever, and no cluster beside it.
 //   - F1b: nobody is told to start before all nodes of the plan accepted it, in
 //     this attempt or an earlier one. So no other plan that shares a node with it

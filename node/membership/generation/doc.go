@@ -15,6 +15,8 @@
 //   - A directory lists its recent runs instead of counting them, so restarts do not let a stale
 //     copy catch up.
 //   - The verdict is stored, so it holds while the peer that knew is down.
+//   - L8: a node exits if a peer has seen newer data under its ID, or if its ID responds at another
+//     address. Such a node has forgotten votes and acknowledged entries.
 //
 // A rollback goes unnoticed here if no reachable peer has seen a generation newer than the image.
 // Package raftstore/group/divergence limits the damage in that case.

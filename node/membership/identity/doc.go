@@ -15,7 +15,7 @@
 //     come back under the id that cast them.
 //   - I-ONCE: cluster and plan are written once. Setting the same again is fine,
 //     anything else is refused.
-//   - F1: an accepted plan is synced before AcceptPlan returns.
+//   - F1 (see package formation): an accepted plan is synced before AcceptPlan returns.
 //
 // # Files
 //

@@ -6,8 +6,9 @@
 //
 // # Invariants
 //
-//   - LH4 A node that reaches the leader of no data shard does not count as serving. A node that leads
-//     one always does, and neither an election nor dead nodes alone take a node out of a load balancer.
+//   - LH4 A node that reaches the leader of no data shard does not count as serving. A node that leads one
+//     always does, and neither an election nor dead nodes alone take a node out of a load balancer. A node
+//     that does not serve fails the probes with ?serving.
 //   - LH5 Requests are refused early only after the node has been without a leader for longer than
 //     they would have waited, and only while it is connected to no quorum that could elect one.
 //

@@ -16,4 +16,13 @@
 // makes a stalled shard leave room for the others. A node that stays low on space gives up its leaderships.
 //
 // The package starts no goroutines, and its locks are leaves.
+//
+// # Invariants
+//
+//   - AD1: on a low disk, pops and moves are paced by the space that is left above critical.
+//   - AD2: on a low disk, a write is applied only if it does not grow the data, apart from a small
+//     allowance for taking a job.
+//   - AD3: a shard is low on space if its leader is, or if its quorum needs a follower that is.
+//   - AD4: reads need no disk space, and compactions are the last tables to be refused any.
+//   - AD5: on a critical disk, the system shard has a bounded budget that clients cannot use up.
 package admission

@@ -20,4 +20,12 @@
 //
 // Entries that either side has compacted cannot be compared. Package node/jobs/verification/scrub finds what is
 // left by comparing the data itself.
+//
+// # Invariants
+//
+//   - L7: a replica whose log conflicts with its leader's is quarantined and keeps its data. Otherwise,
+//     after a disk rollback on another node, replicas with different data would all keep serving. The log
+//     records twice a second how far it is applied, so that a crash does not make committed entries look
+//     replaceable. A replica whose data differs from the majority is quarantined in the same way, but only
+//     while the others are a quorum.
 package divergence

@@ -15,11 +15,20 @@
 //
 // # Invariants
 //
-//   - R1: a round's majority is of the voters of the latest configuration.
-//   - R2: the index is Raft's commit index.
-//   - R3: the readers of a round, or of a request to the leader, are fixed before its first message.
-//   - R4: the age of an index counts from before its round began, on a clock that keeps running
-//     while the machine is suspended.
-//   - R6: a follower answers a spread get only if none of its keys is due by the leader's clock.
-//   - R7: a follower keeps a read waiting for at most its MaxLag after it has the index, or a poll has failed.
+//   - R1: a read's quorum is counted among the voters of the latest configuration, as of after the read
+//     arrived. A leader that is being removed must not count itself.
+//   - R2: a read's index is Raft's commit index, and the slot range is checked in the view that serves the
+//     read. Otherwise a committed but unapplied range change would let the old owner answer.
+//   - R3: the readers of a ReadIndex round are fixed before its first message is sent. A confirmation that
+//     was requested before a read arrived proves nothing about that read.
+//   - R4: the age of an index is measured on CLOCK_BOOTTIME from before its round began. The monotonic
+//     clock of a suspended machine stops while writes continue elsewhere.
+//   - R5: a poll proves a read index only if the leader of the polling replica's term names it, and a
+//     majority of that leader's voters is in the term. Learners and the voters of another configuration
+//     could confirm a leader that has been replaced.
+//   - R6: a follower answers a spread get only if none of its keys is due by the clock that the leader has
+//     given in the poll. Otherwise a default get could return an expired key.
+//   - R7: a follower keeps a read waiting for at most its MaxLag after it has the index, or a poll has
+//     failed. This holds at any level. For a while, it then refuses every read that would have to wait.
+//     Otherwise one lagging replica would delay reads that others could serve.
 package reads

@@ -9,4 +9,9 @@
 // Raft's futures may never resolve, so the apply loop completes each write through [Proposals]. A
 // proposal is identified only by its replica, process nonce and counter. It fails as not applied when
 // an entry of a later term is applied first, and with an unknown outcome when its replica stops (L6).
+//
+// # Invariants
+//
+//   - L6: a proposal is identified by replica, process nonce and counter, and applies only in its
+//     proposer's term. An entry from before a restart must not complete a different request.
 package writes

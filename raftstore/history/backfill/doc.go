@@ -9,4 +9,9 @@
 // [Filler.Run] starts each transfer on a goroutine of its own, and waits for them before it returns. A
 // replica and a peer each have at most one transfer, so a slow one leaves room for the others. The
 // Filler's mutex is never held during I/O.
+//
+// # Invariants
+//
+//   - HF4: a replica sends history only while it serves, only to a member, and only if that history is
+//     contiguous with its present.
 package backfill

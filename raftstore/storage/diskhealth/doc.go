@@ -12,4 +12,13 @@
 // leads and who runs, but never what is committed or read.
 //
 // The detector has one goroutine, which never waits for the disk. All locks are leaves.
+//
+// # Invariants
+//
+//   - D1: if a log sync, or the application of a committed entry, is pending for more than 2 seconds, the
+//     affected replicas step down. After 15 seconds the process exits. Raft sends heartbeats from separate
+//     goroutines, so a leader with a hung disk would otherwise stay leader indefinitely.
+//   - D3: the times of D1 do not count for the only voter of a shard, or while the other voters lack a
+//     quorum because they are unreachable or their disks are stalled too. A process does not exit for a
+//     database that is working off a backlog.
 package diskhealth

@@ -46,4 +46,9 @@
 // full disk may wait with Pebble's locks held, for FullTimeout. One lock is
 // held while the free space is asked for; those who write wait for it only when the disk
 // is full.
+//
+// # Invariants
+//
+//   - AD6: inodes count as disk space, and the last ones are kept for logs and manifests.
+//   - AD7: a low or critical disk keeps the newest history, and allows a backup that retains little.
 package diskspace

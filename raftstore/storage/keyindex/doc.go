@@ -4,10 +4,12 @@
 // key, whose slot is computed, so splits and merges do not touch it. It is not part of snapshots,
 // backups or the hashes that replicas compare, and the system shard is not indexed.
 //
-// # Invariant
+// # Invariants
 //
 // IX1: in every state that an iterator or a crash can see, each data key of a covered slot has an
 // entry. There may be extra entries, so a reader looks up the data key of each entry.
+//
+// IX2: a damaged index is discarded and built again. It never causes a replica to be quarantined.
 //
 // The database has no write-ahead log, so a crash leaves a prefix of its batches, together with
 // every ingest and excise that had finished. Four rules keep IX1 under that condition:

@@ -21,35 +21,32 @@
 //
 // # Invariants
 //
-//   - L1: a log is boundary, boundary+1, …, last, without a hole. The boundary
-//     is an index whose term is known and below which nothing exists. It is
-//     set when the log is created and moves with every truncation of the log's
-//     beginning and every ingest of a snapshot.
-//   - L2: CreateLogs is one synced batch {boundary, first term} for all its groups.
-//     It lowers no term and no vote, and refuses a group that has another
-//     boundary or another replica's log. An ingest up to S is a synced marker
-//     (S, term), then one synced batch {delete entries up to S, boundary S, clear
-//     marker}; what lies above S stays. A retirement is one synced batch
-//     {tombstone, delete everything of the group}. Tombstones are of replicas,
-//     not of groups, stay for ever, and are also written for replicas that were
-//     never here (F3).
-//   - L3: a file outside the database, the high-water mark, states what each
-//     group's log reached, and how many replicas were retired or quarantined. A
-//     database that opens with less is corrupt: damage to the last write
-//     looks like a torn end. The file never says more than the database
-//     has: it is raised after a sync, and lowered before what takes something
-//     back. The loss of an ingest's end alone is no corruption: the marker is
-//     back, and boot ends the ingest again.
+//   - L1: a log is boundary, boundary+1, …, last, without a hole. The boundary is an index whose term is
+//     known and below which nothing exists. It is set when the log is created and moves with every
+//     truncation of the log's beginning and every ingest of a snapshot. A new shard's boundary is index 10,
+//     term 5, so an empty replica that joins can never replay the log from entry 1 and needs a snapshot.
+//   - L2 (see package raftstore): CreateLogs is one synced batch {boundary, first term} for all its groups.
+//     It lowers no term and no vote, and refuses a group that has another boundary or another replica's
+//     log. An ingest up to S is a synced marker (S, term), then one synced batch {delete entries up to S,
+//     boundary S, clear marker}; what lies above S stays. A retirement is one synced batch {tombstone,
+//     delete everything of the group}. Tombstones are of replicas, not of groups, stay for ever, and are
+//     also written for replicas that were never here (F3).
+//   - L3: a file outside the database, the high-water mark, states what each group's log reached, and how
+//     many replicas were retired or quarantined. A database that opens with less is corrupt: damage to the
+//     last write looks like a torn end. The file never says more than the database has: it is raised after
+//     a sync, and lowered before what takes something back. The loss of an ingest's end alone is no
+//     corruption: the marker is back, and boot ends the ingest again. The mark covers each group's last
+//     index, term and vote, and a replica whose log comes back shorter must not vote.
 //   - LS3: what is excised from Pebble's tables is truncated durably. Boundaries are
 //     looked up and synced by the writer before the flush, and checked again by
 //     it when it excises, since another replica's log begins lower.
 //   - LS4: the logs move from Pebble to segments only after the cluster version that allows it is
 //     durable. The high-water mark says which of the two has them, and changes only when the
 //     segments have everything durably.
-//   - L5: the log's beginning is truncated only up to what pins allow, and not while an
-//     ingest is marked. PinnedBytes says what that costs; whoever pins bounds it.
-//   - S3: a vote is one record, written in one synced batch
-//     (https://github.com/hashicorp/raft/issues/661).
+//   - L5 (see package truncation): the log's beginning is truncated only up to what pins allow, and not
+//     while an ingest is marked. PinnedBytes says what that costs; whoever pins bounds it.
+//   - S3: a vote is one record, written in one synced batch (https://github.com/hashicorp/raft/issues/661).
+//     A crash between two writes would allow a second vote in the same term.
 //   - LS1: StoreLogs and DeleteRange return nil or do not return. A failed append
 //     after a truncation would leave raft with a wrong last index
 //     (https://github.com/hashicorp/raft/issues/666), and a

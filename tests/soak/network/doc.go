@@ -35,6 +35,25 @@
 //
 // A stall is the time from a client's call until that client's next result, across any failed calls.
 //
+// ONLY='mtu|loss' selects faults by name, and KEEP=DIR keeps their logs, histories and metrics:
+//
+//   - isolated, partial: a node is cut off from both of its peers, or only from the leader of the system
+//     shard.
+//   - zone: both nodes of a zone lose their network, in a cluster of six that has followed all of
+//     docs/operate/zones.md.
+//   - one-way, loss: a node loses all packets from its peers, or 20 % of them.
+//   - flapping: a node is isolated for 4 s out of every 8 s.
+//   - mtu: the MTU is 9,000 bytes, values have 6,000, and a node loses its peers' packets of over 4,000.
+//   - mtu-forwarded: the same, but HTTP and Redis requests arrive only at the other nodes.
+//   - mtu-tunnel: the same as mtu, but values have 10,000 bytes, and only packets of over 8,950 are lost.
+//   - bandwidth: a node can send only 1 Mbit/s, and values have 6,000 bytes.
+//   - data-port: the gRPC port is blocked between a node and its peers. A spare node must get its replicas.
+//   - inbound-port: its peers cannot connect to a node, but its own connections work.
+//   - gossip, udp: the gossip port is blocked between a node and its peers, entirely or only for UDP.
+//   - forgotten: all nodes drop the packets of their existing connections, and accept new connections.
+//   - address, address-no-gossip: a node restarts at a new address, with gossip open or blocked on all
+//     nodes.
+//
 // # Alerts
 //
 // Alert rules wait for minutes. promtool therefore gets the scraped samples, followed by six minutes
@@ -46,5 +65,6 @@
 //
 // TestStability, which make network-stability runs, puts two builds at once under conditions that
 // are hard on all nodes alike. The new build may have no more elections or failed calls than the old
-// one, and may mark no node as slow.
+// one, and may mark no node as slow. The conditions are saturating "load", 1 % "loss" on all links, a
+// "delay" of 50 ms per round trip, and four "busy" loops. ONLY=loss DURATION=1m selects a shorter run.
 package network

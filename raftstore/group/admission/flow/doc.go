@@ -14,4 +14,15 @@
 //
 // Rates are in bytes of log entries per second. The package reads no clock and starts no goroutine:
 // callers pass the time, as a reading of a monotonic clock.
+//
+// # Invariants
+//
+//   - FC1: a leader proposes no faster than the lowest write budget of the replicas that count. A write
+//     that cannot wait is rejected as overloaded before it is in an entry, by its deadline.
+//   - FC2: reads, the system shard, and writes that finish work or free space never wait for a budget.
+//   - FC3: at most one follower of a shard is exempt, and never one that the quorum needs. A follower that
+//     it does not need declines entries beyond its budget. One that is behind asks for less than it
+//     applies.
+//   - FC4: a follower that the quorum needs stores entries at the speed of its log, up to a bounded
+//     backlog, and applies them within its budget. Its leader keeps leading meanwhile.
 package flow
