@@ -10,10 +10,10 @@
 //
 // There is no queue of operations. Each step of a move or a split is derived from the record that the
 // shard's leader has, so a retry or the next controller resumes where the last attempt stopped. Only
-// a merge, a quorum recovery and the target of a reshard are written to the catalog before they
-// start. Everything that a controller keeps in memory is an estimate or a timer, which its successor
-// starts again. The mark on a slow node is the exception: all nodes hold it, and each pass reads it
-// from their statuses.
+// a merge, a quorum recovery, the source of a move, the target of a reshard and the copysets are
+// written to the catalog beforehand. Everything that a controller keeps in memory is an estimate or a
+// timer, which its successor starts again. The mark on a slow node is the exception: all nodes hold it,
+// and each pass reads it from their statuses.
 //
 // # Locking
 //
