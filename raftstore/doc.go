@@ -1,5 +1,5 @@
-// Package raftstore is the set of replicas on one node: one Raft group per shard, on two shared Pebble
-// databases. A [Store] builds the packages below, and decides which replicas exist and run. It does not
+// Package raftstore is the set of replicas on one node: one Raft group per shard, on shared logs and one Pebble
+// database. A [Store] builds the packages below, and decides which replicas exist and run. It does not
 // know other nodes' addresses, shard placement, clients or gRPC services.
 //
 // # Packages

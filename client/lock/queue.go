@@ -27,7 +27,7 @@ type queue struct {
 
 func newQueue(c *client.Client, key string) queue { return queue{c, key, lockqueue.Prefix(key)} }
 
-// flag is a key that exists while there may be entries, because a transaction cannot test a range.
+// flag is a key that exists while there may be entries, because a Txn has no condition on a range.
 // It sorts after all entries.
 func (q queue) flag() string { return q.prefix + "waiting" }
 

@@ -33,5 +33,5 @@
 //
 // A loader first writes a claim into the missing key, and replaces only that claim with its result.
 // Deleting the key, through any client, therefore invalidates both a value and a load in progress.
-// docs/design/caches.md have the reasons.
+// docs/design/caches.md has the reasons.
 package readthrough

@@ -8,7 +8,7 @@
 // The package also decides which replicas a returning node sets aside ([SetAsideGivenUp]), and serves
 // them to operators ([SetAsideService]).
 //
-// docs/design/repair.md explain the design and its limits.
+// docs/design/repair.md explains the design and its limits.
 //
 // # Invariants
 //
