@@ -55,8 +55,8 @@ const Help = `Exit codes of kvctl:
        differences, or a backup is damaged
    10  replicas differ: cluster verify found a shard whose replicas are not equal
    11  not verified: cluster verify found no difference but could not compare all replicas
-   12  no space: the disk is full on the key's leader or on a majority of its replicas; reads
-       still work, and the message says whether deletes do
+   12  no space: the disk is full on the key's leader or on a majority of its replicas, or a
+       quota is exceeded; reads still work, and the message says whether deletes do
    13  condition failed: --if-absent, --if-present or --if-version was not met and nothing was
        changed; for txn, a comparison failed and the "else" branch was applied; for lock, the
        lock was still held after --wait
