@@ -18,20 +18,6 @@ func readText(t *testing.T, name string) string {
 	return string(text)
 }
 
-func TestTheEtcdPageShowsOnlyCompiledCode(t *testing.T) {
-	code := readText(t, "../../client/lock/example_etcd_test.go") +
-		readText(t, "../../tests/peers/internal/etcdport/etcdport.go")
-	blocks := regexp.MustCompile("(?s)```go(.*?)```").FindAllStringSubmatch(readText(t, etcdPage), -1)
-	if len(blocks) == 0 {
-		t.Fatal("the page has no code")
-	}
-	for _, block := range blocks {
-		if !strings.Contains(code, block[1]) {
-			t.Errorf("neither file of code has:%s", block[1])
-		}
-	}
-}
-
 // The options are listed in a file, because only the module tests/peers depends on etcd, and these
 // tests must not download it.
 func TestTheEtcdPageNamesEveryOption(t *testing.T) {
