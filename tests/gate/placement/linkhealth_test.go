@@ -178,6 +178,7 @@ func TestLH1_LH6_LeadersAndClientsLeaveANodeWithBadLinks(t *testing.T) {
 }
 
 func TestLH1_LeadersLeaveASingleLinkThatFlapsOrIsSlow(t *testing.T) {
+	testtier.Require(t, testtier.Soak)
 	for finding, impairment := range map[string]nodetest.Impairment{
 		"keeps failing":         {FlapEvery: 2500 * time.Millisecond},
 		"from n1 to n2 is slow": {BytesPerSecond: 80_000},
