@@ -9,13 +9,18 @@ import { Etcd3, EtcdLockFailedError, isRecoverableError } from "etcd3";
 const ttl = 20;
 const client = new Etcd3({ hosts: process.argv[2].split(",") });
 
+// The package avoids a host for five seconds after it has failed, and all three may fail within that time.
+function isTemporary(error: Error): boolean {
+  return isRecoverableError(error) || "isBrokenCircuitError" in error;
+}
+
 // The package gives up after three attempts, which may all go to the dead node.
 async function retry<T>(call: () => PromiseLike<T>): Promise<T> {
   for (;;) {
     try {
       return await call();
     } catch (error) {
-      if (!(error instanceof Error && isRecoverableError(error))) throw error;
+      if (!(error instanceof Error && isTemporary(error))) throw error;
       console.log(`trying again after: ${error.message}`);
       await setTimeout(100);
     }
