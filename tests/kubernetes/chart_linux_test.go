@@ -262,12 +262,19 @@ func TestRepairedInstallation(t *testing.T) {
 
 func TestManifestOverTheReleasedOne(t *testing.T) {
 	needKubernetes(t)
+	for _, release := range upgradedReleases() {
+		t.Run(release.Version, func(t *testing.T) { applyOverRelease(t, release) })
+	}
+}
+
+func upgradedReleases() (releases []harness.Release) {
 	for _, release := range harness.Releases {
 		// The latest release may have today's cluster version, which leaves no upgrade to finish.
 		if release.Level >= shardmap.NewestLevel-1 {
-			t.Run(release.Version, func(t *testing.T) { applyOverRelease(t, release) })
+			releases = append(releases, release)
 		}
 	}
+	return releases
 }
 
 func applyOverRelease(t *testing.T, release harness.Release) {

@@ -44,6 +44,11 @@ func runInNamespaces() error {
 			return fmt.Errorf("%w; docs/operate/kubernetes.md lists the packages to install", err)
 		}
 	}
+	for _, release := range upgradedReleases() { // Their modules cannot be downloaded inside the namespaces.
+		if _, err := release.Programs(); err != nil {
+			return err
+		}
+	}
 	dir, err := os.MkdirTemp("", "ringfort-kubernetes-")
 	if err != nil {
 		return err
