@@ -307,3 +307,18 @@ func BenchmarkPolicy(b *testing.B) {
 		NextMerge(shards, func(_, _ Sized) bool { return true })
 	}
 }
+
+// A pass can run while the splits of the previous one are unfinished, and must then choose the same shards.
+func TestNoiseInTheSizesDoesNotChooseTheSplitsForNodes(t *testing.T) {
+	for noisy := range 8 {
+		shards := make([]Sized, 8)
+		for i := range shards {
+			shards[i].Arc = shardmap.Arc{From: shardmap.Slot(i * 2048), To: shardmap.Slot((i + 1) * 2048)}
+			shards[i].Share = 1.0 / 8
+		}
+		shards[noisy].Share += 1e-5
+		if chosen := SplitsForNodes(shards, 5); len(chosen) != 2 || chosen[0].Arc != shards[0].Arc || chosen[1].Arc != shards[1].Arc {
+			t.Errorf("with a few more bytes in shard %d, it splits %v", noisy, chosen)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/ringfort/ringfort/shardmap"
@@ -28,6 +29,10 @@ type Sized struct {
 	Share float64 // of the data of all shards, or of the slots if there is little data
 }
 
+// roundedShare makes shards of about the same size equal. If the noise of a measurement decided among them, a
+// later pass or another controller would split a further shard while the chosen one is still being split.
+func (s Sized) roundedShare() float64 { return math.Round(s.Share * 1024) }
+
 // SplitsForNodes returns the largest shards, as many as are missing for FewestPerNode. It leaves out
 // shards that are not clearly larger than the halves of others, so it must be called again after the
 // splits.
@@ -37,7 +42,7 @@ func SplitsForNodes(shards []Sized, nodes int) []Sized {
 		return nil
 	}
 	largest := slices.DeleteFunc(slices.Clone(shards), func(s Sized) bool { return s.Arc.Len() < 2 })
-	slices.SortStableFunc(largest, func(a, b Sized) int { return cmp.Compare(b.Share, a.Share) })
+	slices.SortStableFunc(largest, func(a, b Sized) int { return cmp.Compare(b.roundedShare(), a.roundedShare()) })
 	n := 0
 	for n < min(missing, len(largest)) && 3*largest[n].Share >= 2*largest[0].Share {
 		n++
