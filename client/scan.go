@@ -41,8 +41,9 @@ type scanConfig struct {
 	keep       kvv1.Keep
 	avoid      []*conn // nodes that could keep no snapshot for an earlier try
 
-	expiredBy      uint64 // the shard time by which it hides expired keys, unless that is the present
-	removesExpired bool   // see scan_expired.go
+	expiredBy      uint64            // the shard time by which it hides expired keys, unless that is the present
+	removesExpired bool              // see scan_expired.go
+	expirations    *firstExpirations // nil if no commit can depend on the scan
 }
 
 type scanOption func(c *scanConfig)
@@ -100,7 +101,8 @@ type ScanReport struct {
 	Holds        int    // times that it asked writers to wait
 	HistoryBytes uint64 // bytes of history files that its checks read
 
-	position Token
+	position    Token
+	expirations *firstExpirations
 }
 
 // Token returns the position of the scan: the snapshot version of each shard read so far. A
@@ -109,7 +111,11 @@ type ScanReport struct {
 //
 // The token is complete as soon as the first item is returned. For a Piecewise scan in [BySlot]
 // order, it is complete only when the scan has finished.
-func (r *ScanReport) Token() Token { return r.position }
+func (r *ScanReport) Token() Token {
+	t := r.position
+	t.expirations = r.expirations
+	return t
+}
 
 // Scan returns an iterator over the selected keys, in order. Results are streamed one page
 // at a time.

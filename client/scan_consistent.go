@@ -159,6 +159,9 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 	trial.parallel = s.parallel || s.bySlot && (s.count || s.sums != nil) // the nodes then count at the same time
 	trial.ctx, trial.cancel = context.WithCancel(s.ctx)
 	defer trial.cancel()
+	if s.at.IsZero() { // the keys of an earlier try may have been replaced
+		s.report.expirations.reset()
+	}
 	err := trial.start()
 	if err == nil {
 		err = read(trial)

@@ -4,10 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
+
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
-// This file has the scan of a transaction that may write remove the expired keys that it passes over, as a get does (EV1).
-// Another transaction may have seen those keys, and only their removal keeps it from committing afterward.
+// A scan hides an expired key before the history shows its removal (EV1). This file keeps a transaction from
+// committing on a key that another scan has hidden:
+//
+//   - The commit names the first expirations of the keys that its scans have seen, and fails from then on.
+//   - The scan of a transaction that may write removes the keys that it hides, as a get does. That also fails the
+//     commits which know only the history.
 
 // errRemovedExpired ends a try that has returned nothing yet, and whose range it has just changed itself.
 var errRemovedExpired = errors.New("the scan has removed expired keys")
@@ -40,4 +48,57 @@ func (s *scan) removeExpired() error {
 		return errRemovedExpired
 	}
 	return errScanRest
+}
+
+// firstExpirations collects when the first key expires that some scans have seen. Each shard has its own time.
+// It is safe for concurrent use, and a nil one stays empty.
+type firstExpirations struct {
+	keys Keys // of the scan, unless it belongs to a run
+
+	mu    sync.Mutex
+	times map[shardmap.Arc]uint64
+}
+
+// forPageOf returns the collection for a scan whose earlier pages may have had this one.
+func (e *firstExpirations) forPageOf(keys Keys) *firstExpirations {
+	if e != nil && e.keys == keys {
+		return e
+	}
+	return &firstExpirations{keys: keys}
+}
+
+func (e *firstExpirations) note(page []*kvv1.ArcVersion) {
+	if e == nil || len(page) == 0 {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.times == nil {
+		e.times = make(map[shardmap.Arc]uint64)
+	}
+	for _, first := range page {
+		slots := shardmap.Arc{From: shardmap.Slot(first.GetArc().GetFrom()), To: shardmap.Slot(first.GetArc().GetTo())}
+		e.times[slots] = min(cmp.Or(e.times[slots], first.GetVersion()), first.GetVersion())
+	}
+}
+
+func (e *firstExpirations) reset() {
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	clear(e.times)
+}
+
+func (e *firstExpirations) proto() (pb []*kvv1.ArcVersion) {
+	if e == nil {
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for slots, time := range e.times {
+		pb = append(pb, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(slots.From), To: uint32(slots.To)}, Version: time})
+	}
+	return pb
 }

@@ -191,6 +191,7 @@ func (src *scanSource) receivePage(also func([]*scanSource)) (uint64, error) {
 	}
 	src.accept(p)
 	s := src.scan
+	s.expirations.note(p.GetFirstExpirations())
 	s.expired, s.heldSums = append(s.expired, p.GetExpired()...), append(s.heldSums, p.GetSums()...)
 	return p.GetCount(), nil
 }

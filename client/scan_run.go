@@ -64,12 +64,17 @@ func (c *Client) newScan(ctx context.Context, v verb, keys Keys, opts []ScanOpti
 	if err := s.chooseMoment(); err != nil {
 		return s, err
 	}
+	var reported *firstExpirations
+	if s.consistent && !s.inTx && (s.report != nil || s.at.expirations != nil) {
+		reported = s.at.expirations.forPageOf(keys)
+		s.expirations = reported
+	}
 	if s.report == nil {
 		s.report = new(ScanReport)
 	} else if s.consistent && s.at.IsZero() && v != verbCount { // later pages need the token
 		s.keep = kvv1.Keep_KEEP_RANGE
 	}
-	*s.report = ScanReport{position: s.at}
+	*s.report = ScanReport{position: s.at, expirations: reported}
 	s.report.position.plain = s.ofSnapshot
 	s.count, s.bySlot = v == verbCount, s.bySlot || v == verbCount && (s.consistent || !s.forCheck) || v == verbDeleteRange
 	if s.consistent {

@@ -34,6 +34,8 @@ type Token struct {
 	plain      bool // no page follows, so its text is that of a position, which every release can parse
 	kept       []keptSnapshot
 	expiredBy  uint64 // the shard time by which its scan has hidden expired keys; the text lacks it
+	// expirations grow while its scan goes on. The text lacks them too.
+	expirations *firstExpirations
 }
 
 func init() {
@@ -43,6 +45,7 @@ func init() {
 		t.expiredBy = time
 		return t
 	}
+	clienthooks.FirstExpirations = func(token any) any { return token.(Token).expirations.proto() }
 	clienthooks.IsPosition = func(token any) bool { return token.(Token).exact }
 	clienthooks.PlainPosition = func(token any) string {
 		t := token.(Token)

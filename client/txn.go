@@ -142,6 +142,8 @@ type Compare struct {
 	of      *rangeRead    // nil unless it is of a range
 	window  *fence.Window // nil unless it is the guard of a lock
 	problem string
+
+	expirations *firstExpirations // end an unchanged range; it may be nil
 }
 
 // KeyAbsent holds if the key does not exist.

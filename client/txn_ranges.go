@@ -20,8 +20,15 @@ func Empty(keys Keys) Compare {
 // Unchanged holds if none of the keys was written, deleted or removed by its TTL since the scan whose
 // [ScanReport.Token] is since. If the change history cannot tell, Commit returns [ErrCompacted] and
 // applies nothing. The rules of [Empty] apply.
+//
+// A key that the scan has seen counts as removed as soon as it expires. That takes up to a second longer if the
+// token was parsed from text, or if the scan had other keys or did not show one moment.
 func Unchanged(keys Keys, since Token) Compare {
-	return Compare{kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, key: keys.from, of: &rangeRead{keys: keys, since: since}}
+	c := Compare{kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, key: keys.from, of: &rangeRead{keys: keys, since: since}}
+	if since.expirations != nil && since.expirations.keys == keys {
+		c.expirations = since.expirations
+	}
+	return c
 }
 
 // rangeRead is keys, and the position at which they were read.
@@ -62,6 +69,7 @@ func (b *txnBuilder) addRanges(c *call, pb *kvv1.Txn) {
 			c.token = &r.since // the driver compares its cluster with the client's
 		}
 		sent := pb.Compares[i].Range
+		sent.FirstExpirations = compare.expirations.proto()
 		if pb.SharedVersions != nil && len(sent.Versions) > 1 {
 			sent.Versions = nil
 			b.parts += txnsize.RangeParts

@@ -232,7 +232,7 @@ func (r *rounds) newScan(ctx context.Context, shape scanShape, limit int) (*scan
 	return r.client.newScan(ctx, shape.verb, shape.keys, []ScanOption{scanOption(func(c *scanConfig) {
 		c.tree, c.reverse = shape.tree, shape.reverse
 		c.keysOnly, c.inTx = shape.keysOnly, true
-		c.removesExpired = r.verb != verbView
+		c.removesExpired, c.expirations = r.verb != verbView, r.expirations
 		c.session = r.session
 		if shape.anyType {
 			c.used |= optAnyType

@@ -26,14 +26,17 @@ func (tx *Tx) commitIfUnchanged(ctx context.Context, prepare func(*Txn)) (findin
 		if failed.of == nil {
 			return finding{name: failed.key}, nil
 		}
-		// A range is also false if it was locked, or if the history could not tell.
+		// A range is also false if it was locked, if the history could not tell, or if a key has expired
+		// that a scan has fetched.
 		found, err := tx.rounds.findChangedRange(ctx, tx.scannedRanges(), nil)
 		if err != nil {
 			return found, err
 		}
 		if found.name == "" {
 			found = finding{name: failed.key, ofHistory: true, undecided: true}
+			tx.rounds.outlivedKeys = tx.rounds.outlivedKeys || len(tx.rounds.expirations.proto()) > 0
 		}
+		tx.rounds.expirations.reset() // another commit follows only if all ranges are scanned again
 		if found, err = tx.doubt(ctx, found); err != errReadAgain {
 			return found, err
 		}

@@ -34,6 +34,9 @@ func (tx *Tx) rangeConditions() (conditions []Compare) {
 		c.key = s.name()
 		conditions = append(conditions, c)
 	}
+	if len(conditions) > 0 { // any of them can fail the commit
+		conditions[0].expirations = tx.rounds.expirations
+	}
 	return conditions
 }
 

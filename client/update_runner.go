@@ -56,6 +56,9 @@ func (call *txCall) init(ctx context.Context, c *Client, v verb, t *trace, opts 
 	}
 	slices.SortFunc(call.locks, func(a, b Compare) int { return cmp.Compare(a.key, b.key) })
 	call.rounds = rounds{client: c, verb: v, trace: t, session: asked.session, explanation: asked.explanation}
+	if v != verbView {
+		call.expirations = new(firstExpirations)
+	}
 	call.identity, call.began = asked.identity, c.now()
 	return c.awaitMap(ctx, v)
 }
@@ -113,6 +116,7 @@ func (r *runner) beginRun(ctx context.Context, protected bool) (*Tx, error) {
 		return nil, err
 	}
 	r.runBegan = r.client.now()
+	r.expirations.reset()
 	tx := newTx(ctx, &r.txCall)
 	tx.moment = r.moment
 	switch {
@@ -204,7 +208,9 @@ func (r *runner) noteConflict(key string) {
 // awaitHold takes the place of a pause.
 func (r *runner) awaitHold(ctx context.Context, reads []Keys) error {
 	r.hold.await(ctx, r.client, r.verb, r.lastRun, func() *kvv1.HoldRequest {
-		return r.client.holdRequest(r.verb, reads, r.writes, r.lastChanged)
+		req := r.client.holdRequest(r.verb, reads, r.writes, r.lastChanged)
+		req.DelaysExpiration = r.outlivedKeys
+		return req
 	})
 	return r.checkAlive(ctx)
 }

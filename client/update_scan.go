@@ -158,7 +158,7 @@ func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 		c.maxSilence = tx.silenceTimeout()
 	}
 	c.inTx, c.consistent = true, true
-	c.removesExpired = tx.rounds.verb != verbView
+	c.removesExpired, c.expirations = tx.rounds.verb != verbView, tx.rounds.expirations
 	if tx.moment != nil && tx.momentHasSlots(keys) { // addScan refuses other keys
 		c.readFrom(tx.moment.token)
 	}

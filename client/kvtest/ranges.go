@@ -37,7 +37,7 @@ func (r rangesService) Scan(rpc kvv1.Ranges_ScanServer) error {
 // currentReplicas returns all shards, because each has only one replica.
 func (s *Server) currentReplicas(context.Context, *replica.NodeReadSpec) (all []rangecheck.Current, _ error) {
 	for _, sh := range s.shards {
-		all = append(all, rangecheck.Current{Replica: sh, Slots: sh.record.Arc, Epoch: sh.record.ArcEpoch})
+		all = append(all, rangecheck.Current{Replica: sh, Slots: sh.record.Arc, Epoch: sh.record.ArcEpoch, ScanTime: s.clock.WallMicros()})
 	}
 	return all, nil
 }

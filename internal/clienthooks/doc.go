@@ -20,6 +20,8 @@ var (
 	// token's text lacks it, so WithExpiredBy puts it back.
 	ExpiredBy     func(token any) uint64
 	WithExpiredBy func(token any, time uint64) any
+	// FirstExpirations returns those that the scan of a client.Token has seen, as a []*kvv1.ArcVersion.
+	FirstExpirations func(token any) any
 	// ClusterOf returns the ID of the cluster that a client.Token belongs to.
 	ClusterOf func(token any) string
 	// LooksLate reports whether a version is some seconds old by the clocks that a *client.Client knows.

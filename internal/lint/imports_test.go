@@ -46,7 +46,7 @@ var directions = map[string][]string{
 
 	"cluster/collectionclient": {"client", "internal"},
 	"tests/soak/clientdiff":    {"tests", "node", "raftstore", "client", "shardmap", "internal"},
-	"tests/gate": {"node/data/readsnapshots",
+	"tests/gate": {"node/data/readsnapshots", "raftstore/txn/holds",
 		"tests", "tests/restorer", "tests/sites", "client", "client/readthrough", "shardmap", "api", "api/wire", "internal",
 		"node", "node/backup/backupjob", "node/ports/console", "node/data/executor", "node/ports/httpapi", "node/data/kvserver", "node/ports/resp", "node/limits/userlimit",
 		"raftstore", "raftstore/history/changes", "raftstore/state/kvop", "raftstore/lease", "raftstore/txn/locks", "raftstore/state/replica", "raftstore/state",

@@ -94,6 +94,7 @@ func (g *Group) becomeReady(t *role.Leadership) bool {
 	if !g.discardRolledBack(t) || !g.openLeases(t) {
 		return false
 	}
+	g.writes.ResetScanTime()
 	t.MarkReady()
 	g.reads.RequestRound() // see role.Role.HoldsGets
 	g.ephemeral.LeadershipChanged()

@@ -182,6 +182,7 @@ func (env *Env) MergeReplicas(m *state.Merge) (left, right *Group, err error) {
 func (g *Group) unite() {
 	m := g.machine.Lineage().Merge
 	g.cleanup.Replaced()
+	g.writes.RaiseScanTime(g.applied.Current().ShardTime) // a hold may have stopped only that of the left shard
 	why := &kverr.Error{Kind: kverr.WrongShard, Shard: uint64(m.Right.Shard),
 		Message: fmt.Sprintf("shard %d has merged with shard %d", g.shard, m.Right.Shard)}
 	var others *changes.Buffer

@@ -58,7 +58,7 @@
 //     background, without waiting until they are due.
 //   - EV1: a write that replaces a key that is due expires it first. A scan hides keys only by a time that
 //     no entry in flight precedes, and none that was locked then. A transaction commits only after the keys
-//     that its scans have hidden are removed.
+//     that its scans have hidden are removed, and before any scan may hide one that they have seen.
 //   - EV2: whether a change has its previous value depends only on its entry and the state before it.
 //   - EK1: a shard has a registration for exactly the keys whose values are marked as ephemeral.
 //   - EK2: an eviction removes only the registration for which it was decided.

@@ -51,6 +51,36 @@ var ranges = []Mutant{
 		Suite: []string{"range-checks"},
 	},
 	{
+		Name:  "check-ignores-expirations",
+		Bug:   "A transaction commits on a key that a reader has seen expired (EV1).",
+		Edits: []Edit{{File: "node/data/rangecheck/replica.go", Old: "expiration.Version <= r.ScanTime", New: "false"}},
+		Suite: []string{"expiring-ranges"},
+	},
+	{
+		Name:  "script-omits-expirations",
+		Bug:   "A script commits on a key that a reader has seen expired (EV1).",
+		Edits: []Edit{{File: "node/ports/resp/survey.go", Old: "r.FirstExpirations = ", New: "_ = "}},
+		Suite: []string{"expiring-surveys"},
+	},
+	{
+		Name:  "script-hold-lets-keys-expire",
+		Bug:   "A script never finishes where keys expire all the time (RG5).",
+		Edits: []Edit{{File: "node/ports/resp/engine/surveys.go", Old: "req.DelaysExpiration = ", New: "_ = "}},
+		Suite: []string{"expiring-surveys"},
+	},
+	{
+		Name:  "scan-time-passes-a-hold",
+		Bug:   "An update never finishes where keys expire all the time (RG5).",
+		Edits: []Edit{{File: "raftstore/group/applied/time.go", Old: "cmp.Or(leaderTime, a.Current().ShardTime)", New: "max(cmp.Or(leaderTime), a.Current().ShardTime)"}},
+		Suite: []string{"expiring-ranges"},
+	},
+	{
+		Name:  "scan-time-goes-back",
+		Bug:   "A new leader with a hold checks by an earlier time than its predecessor's scans had (EV1).",
+		Edits: []Edit{{File: "raftstore/group/writes/scantime.go", Old: "return max(now, latest)", New: "return now"}},
+		Suite: []string{"scan-times"},
+	},
+	{
 		Name:  "ranges-in-one-shard-unchecked",
 		Bug:   "A transaction in one shard is applied before its check (RG3).",
 		Edits: []Edit{{File: "raftstore/txn/attempt.go", Old: "kind = state.StepBeginLocked", New: ""}},

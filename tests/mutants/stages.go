@@ -116,6 +116,9 @@ var stages = []Stage{
 	{Name: "range-commits", Package: "./raftstore/txn", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
 	{Name: "range-client", Package: "./client", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
 	{Name: "range-access", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG[134]"}, Limit: 5 * time.Minute},
+	{Name: "expiring-ranges", Package: "./tests/gate/clients", Args: []string{"-run=^TestEV1|KeysExpireAllTheTime"}, Limit: 5 * time.Minute},
+	{Name: "expiring-surveys", Package: "./tests/gate/redisports", Args: []string{"-run=^TestEV1|KeysExpireAllTheTime"}, Limit: 5 * time.Minute},
+	{Name: "scan-times", Package: "./tests/gate/groups", Args: []string{"-run=^TestEV1"}, Limit: 5 * time.Minute},
 	{Name: "range-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG6"}, Limit: 5 * time.Minute},
 	{Name: "lasting-snapshots", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG10_(Planned|ASnapshot|AScan|AStop)"}, Limit: 5 * time.Minute},
 	// The views of a scan are far apart only if the slow node is not the first that the client asks.

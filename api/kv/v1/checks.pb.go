@@ -234,9 +234,12 @@ type HoldRequest struct {
 	// Between nodes only: the same ranges have not been held recently.
 	Rested bool `protobuf:"varint,7,opt,name=rested,proto3" json:"rested,omitempty"`
 	// Between nodes only: a name for this placement of the hold that is unique in the cluster.
-	Placement     string `protobuf:"bytes,8,opt,name=placement,proto3" json:"placement,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Placement string `protobuf:"bytes,8,opt,name=placement,proto3" json:"placement,omitempty"`
+	// With an ID: keys expire so often that the caller cannot commit between two expirations. While the hold
+	// lasts, the scans of its shards hide only the keys that had expired when it began.
+	DelaysExpiration bool `protobuf:"varint,9,opt,name=delays_expiration,json=delaysExpiration,proto3" json:"delays_expiration,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HoldRequest) Reset() {
@@ -325,6 +328,13 @@ func (x *HoldRequest) GetPlacement() string {
 	return ""
 }
 
+func (x *HoldRequest) GetDelaysExpiration() bool {
+	if x != nil {
+		return x.DelaysExpiration
+	}
+	return false
+}
+
 type HoldResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -375,7 +385,7 @@ const file_kv_v1_checks_proto_rawDesc = "" +
 	"\averdict\x18\x01 \x01(\x0e2\x13.kv.v1.CheckVerdictR\averdict\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\rR\x05range\x12#\n" +
 	"\rhistory_bytes\x18\x03 \x01(\x04R\fhistoryBytes\x12)\n" +
-	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"\x81\x02\n" +
+	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"\xae\x02\n" +
 	"\vHoldRequest\x12'\n" +
 	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12 \n" +
@@ -385,7 +395,8 @@ const file_kv_v1_checks_proto_rawDesc = "" +
 	"\fwrites_known\x18\x05 \x01(\bR\vwritesKnown\x12&\n" +
 	"\x0fusual_length_us\x18\x06 \x01(\x04R\rusualLengthUs\x12\x16\n" +
 	"\x06rested\x18\a \x01(\bR\x06rested\x12\x1c\n" +
-	"\tplacement\x18\b \x01(\tR\tplacement\"\x0e\n" +
+	"\tplacement\x18\b \x01(\tR\tplacement\x12+\n" +
+	"\x11delays_expiration\x18\t \x01(\bR\x10delaysExpiration\"\x0e\n" +
 	"\fHoldResponse*\x9c\x01\n" +
 	"\fCheckVerdict\x12\x1d\n" +
 	"\x19CHECK_VERDICT_UNSPECIFIED\x10\x00\x12\x1b\n" +

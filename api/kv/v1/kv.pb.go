@@ -2359,9 +2359,12 @@ type KeyRange struct {
 	// Txn.shared_versions.
 	Versions []*ArcVersion `protobuf:"bytes,4,rep,name=versions,proto3" json:"versions,omitempty"`
 	// Between nodes only. The node that receives a request sets it to the database of the call.
-	Database      uint32 `protobuf:"varint,5,opt,name=database,proto3" json:"database,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Database uint32 `protobuf:"varint,5,opt,name=database,proto3" json:"database,omitempty"`
+	// The first_expirations of the scan, in any order. The range counts as changed once a shard that is
+	// checked has reached one of its times, even if the expired key has not been removed yet.
+	FirstExpirations []*ArcVersion `protobuf:"bytes,6,rep,name=first_expirations,json=firstExpirations,proto3" json:"first_expirations,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *KeyRange) Reset() {
@@ -2427,6 +2430,13 @@ func (x *KeyRange) GetDatabase() uint32 {
 		return x.Database
 	}
 	return 0
+}
+
+func (x *KeyRange) GetFirstExpirations() []*ArcVersion {
+	if x != nil {
+		return x.FirstExpirations
+	}
+	return nil
 }
 
 // Leaf is one operation of a transaction: get, put, delete, add or expire. It
@@ -6194,14 +6204,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05value\x18\x04 \x01(\fR\x05value\x12%\n" +
-	"\x05range\x18\x05 \x01(\v2\x0f.kv.v1.KeyRangeR\x05range\"\x9b\x01\n" +
+	"\x05range\x18\x05 \x01(\v2\x0f.kv.v1.KeyRangeR\x05range\"\xdb\x01\n" +
 	"\bKeyRange\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12 \n" +
 	"\x05slots\x18\x03 \x01(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12-\n" +
 	"\bversions\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\bversions\x12\x1a\n" +
-	"\bdatabase\x18\x05 \x01(\rR\bdatabase\"\xac\x02\n" +
+	"\bdatabase\x18\x05 \x01(\rR\bdatabase\x12>\n" +
+	"\x11first_expirations\x18\x06 \x03(\v2\x11.kv.v1.ArcVersionR\x10firstExpirations\"\xac\x02\n" +
 	"\x04Leaf\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.kv.v1.OperationKindR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
@@ -6803,98 +6814,99 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	26,  // 23: kv.v1.Compare.range:type_name -> kv.v1.KeyRange
 	55,  // 24: kv.v1.KeyRange.slots:type_name -> kv.v1.Arc
 	24,  // 25: kv.v1.KeyRange.versions:type_name -> kv.v1.ArcVersion
-	1,   // 26: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
-	4,   // 27: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
-	7,   // 28: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	7,   // 29: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
-	28,  // 30: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,   // 31: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	57,  // 32: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	58,  // 33: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	31,  // 34: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	32,  // 35: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,   // 36: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	30,  // 37: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	24,  // 38: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	20,  // 39: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	31,  // 40: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	20,  // 41: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,   // 42: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,   // 43: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	20,  // 44: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	54,  // 45: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 46: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,   // 47: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,   // 48: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	31,  // 49: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	54,  // 50: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 51: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,   // 52: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	31,  // 53: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	54,  // 54: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 55: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,   // 56: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	54,  // 57: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 58: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	22,  // 59: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	54,  // 60: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	32,  // 61: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,   // 62: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	24,  // 63: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	55,  // 64: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,   // 65: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,   // 66: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	46,  // 67: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
-	20,  // 68: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	28,  // 69: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	57,  // 70: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	58,  // 71: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	48,  // 72: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,   // 73: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	47,  // 74: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
-	55,  // 75: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10,  // 76: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,   // 77: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	31,  // 78: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	51,  // 79: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	28,  // 80: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	57,  // 81: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	58,  // 82: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	52,  // 83: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11,  // 84: kv.v1.Replica.role:type_name -> kv.v1.Role
-	55,  // 85: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	56,  // 86: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	57,  // 87: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	59,  // 88: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	63,  // 89: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	64,  // 90: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	62,  // 91: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	61,  // 92: kv.v1.ShardMap.site:type_name -> kv.v1.Site
-	55,  // 93: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	55,  // 94: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12,  // 95: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	33,  // 96: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	35,  // 97: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	37,  // 98: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	39,  // 99: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	41,  // 100: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	43,  // 101: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	45,  // 102: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	50,  // 103: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16,  // 104: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	34,  // 105: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	36,  // 106: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	38,  // 107: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	40,  // 108: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	42,  // 109: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	44,  // 110: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	49,  // 111: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	53,  // 112: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	104, // [104:113] is the sub-list for method output_type
-	95,  // [95:104] is the sub-list for method input_type
-	95,  // [95:95] is the sub-list for extension type_name
-	95,  // [95:95] is the sub-list for extension extendee
-	0,   // [0:95] is the sub-list for field type_name
+	24,  // 26: kv.v1.KeyRange.first_expirations:type_name -> kv.v1.ArcVersion
+	1,   // 27: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
+	4,   // 28: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
+	7,   // 29: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
+	7,   // 30: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
+	28,  // 31: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,   // 32: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	57,  // 33: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	58,  // 34: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	31,  // 35: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	32,  // 36: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,   // 37: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	30,  // 38: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	24,  // 39: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	20,  // 40: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	31,  // 41: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	20,  // 42: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,   // 43: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,   // 44: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	20,  // 45: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	54,  // 46: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 47: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,   // 48: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,   // 49: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 50: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	54,  // 51: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 52: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,   // 53: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 54: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	54,  // 55: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 56: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,   // 57: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	54,  // 58: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 59: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	22,  // 60: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	54,  // 61: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	32,  // 62: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,   // 63: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	24,  // 64: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	55,  // 65: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,   // 66: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,   // 67: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	46,  // 68: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
+	20,  // 69: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	28,  // 70: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	57,  // 71: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	58,  // 72: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	48,  // 73: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,   // 74: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	47,  // 75: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
+	55,  // 76: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10,  // 77: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,   // 78: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	31,  // 79: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	51,  // 80: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	28,  // 81: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	57,  // 82: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	58,  // 83: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	52,  // 84: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11,  // 85: kv.v1.Replica.role:type_name -> kv.v1.Role
+	55,  // 86: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	56,  // 87: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	57,  // 88: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	59,  // 89: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	63,  // 90: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	64,  // 91: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	62,  // 92: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	61,  // 93: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	55,  // 94: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	55,  // 95: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12,  // 96: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	33,  // 97: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	35,  // 98: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	37,  // 99: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	39,  // 100: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	41,  // 101: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	43,  // 102: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	45,  // 103: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	50,  // 104: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16,  // 105: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	34,  // 106: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	36,  // 107: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	38,  // 108: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	40,  // 109: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	42,  // 110: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	44,  // 111: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	49,  // 112: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	53,  // 113: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	105, // [105:114] is the sub-list for method output_type
+	96,  // [96:105] is the sub-list for method input_type
+	96,  // [96:96] is the sub-list for extension type_name
+	96,  // [96:96] is the sub-list for extension extendee
+	0,   // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }

@@ -452,9 +452,12 @@ type NodeScanPage struct {
 	OneMoment bool `protobuf:"varint,18,opt,name=one_moment,json=oneMoment,proto3" json:"one_moment,omitempty"`
 	// With list_expired: keys that the scan has passed over since the previous page, because they have
 	// expired and are not removed yet. If there are many, it has only some of them.
-	Expired       [][]byte `protobuf:"bytes,19,rep,name=expired,proto3" json:"expired,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Expired [][]byte `protobuf:"bytes,19,rep,name=expired,proto3" json:"expired,omitempty"`
+	// With for_check: served slots, each with the shard time at which the first of the keys expires that the
+	// scan has examined there. A later page names slots again only with an earlier time.
+	FirstExpirations []*ArcVersion `protobuf:"bytes,20,rep,name=first_expirations,json=firstExpirations,proto3" json:"first_expirations,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodeScanPage) Reset() {
@@ -616,6 +619,13 @@ func (x *NodeScanPage) GetOneMoment() bool {
 func (x *NodeScanPage) GetExpired() [][]byte {
 	if x != nil {
 		return x.Expired
+	}
+	return nil
+}
+
+func (x *NodeScanPage) GetFirstExpirations() []*ArcVersion {
+	if x != nil {
+		return x.FirstExpirations
 	}
 	return nil
 }
@@ -818,7 +828,7 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\asumming\x18\x1c \x01(\v2\x12.kv.v1.ScanSummingR\asumming\x12\"\n" +
 	"\rexpired_by_us\x18\x1d \x01(\x06R\vexpiredByUs\x12!\n" +
 	"\flist_expired\x18\x1e \x01(\bR\vlistExpired\x12\x19\n" +
-	"\bany_type\x18K \x01(\bR\aanyType\"\xd3\x04\n" +
+	"\bany_type\x18K \x01(\bR\aanyType\"\x93\x05\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
 	"\arefused\x18\x02 \x03(\v2\x13.kv.v1.RefusedSlotsR\arefused\x12%\n" +
@@ -840,7 +850,8 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\x04sums\x18\x11 \x03(\v2\x0e.kv.v1.ScanSumR\x04sums\x12\x1d\n" +
 	"\n" +
 	"one_moment\x18\x12 \x01(\bR\toneMoment\x12\x18\n" +
-	"\aexpired\x18\x13 \x03(\fR\aexpired\"\x94\x01\n" +
+	"\aexpired\x18\x13 \x03(\fR\aexpired\x12>\n" +
+	"\x11first_expirations\x18\x14 \x03(\v2\x11.kv.v1.ArcVersionR\x10firstExpirations\"\x94\x01\n" +
 	"\vServedSlots\x12\x12\n" +
 	"\x04from\x18\x01 \x03(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\rR\x02to\x12\x1a\n" +
@@ -904,18 +915,19 @@ var file_kv_v1_ranges_proto_depIdxs = []int32{
 	9,  // 7: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
 	10, // 8: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
 	11, // 9: kv.v1.NodeScanPage.sums:type_name -> kv.v1.ScanSum
-	12, // 10: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
-	5,  // 11: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
-	13, // 12: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
-	14, // 13: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
-	15, // 14: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
-	1,  // 15: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
-	2,  // 16: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
-	16, // [16:17] is the sub-list for method output_type
-	15, // [15:16] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	7,  // 10: kv.v1.NodeScanPage.first_expirations:type_name -> kv.v1.ArcVersion
+	12, // 11: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
+	5,  // 12: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
+	13, // 13: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
+	14, // 14: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
+	15, // 15: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
+	1,  // 16: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
+	2,  // 17: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
+	17, // [17:18] is the sub-list for method output_type
+	16, // [16:17] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_ranges_proto_init() }

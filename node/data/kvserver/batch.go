@@ -426,7 +426,11 @@ func (s *Server) refuse(refused []refusal, in requestBatch) {
 const leafOverhead = txnsize.PartBytes
 
 func txnBytes(t *kvv1.Txn) int {
-	return txnsize.Of(kvop.MeasureTxn(t)) + arcOverhead*len(t.GetSharedVersions().GetEnds())
+	arcs := len(t.GetSharedVersions().GetEnds())
+	for _, c := range t.GetCompares() {
+		arcs += len(c.GetRange().GetFirstExpirations())
+	}
+	return txnsize.Of(kvop.MeasureTxn(t)) + arcOverhead*arcs
 }
 
 // writesInOneProposal is how many of these writes go into one replica.Write: all,

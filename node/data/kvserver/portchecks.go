@@ -23,7 +23,9 @@ func (s *Server) Unchanged(ctx context.Context, ranges []*kvv1.KeyRange) (bool, 
 		if err := kvop.CheckRange(r, true); err != nil {
 			return false, err
 		}
-		check.Conditions = append(check.Conditions, rangecheck.ConditionOf(&kvv1.Compare{Range: r}))
+		cond := rangecheck.ConditionOf(&kvv1.Compare{Range: r})
+		cond.FirstExpirations = nil // they concern only commits, because a reader's hold cannot delay them
+		check.Conditions = append(check.Conditions, cond)
 	}
 	result, err := s.checker.Check(ctx, check)
 	s.usage(ctx).Charge(userlimit.Cost{Bytes: result.HistoryBytes})

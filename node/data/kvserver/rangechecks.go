@@ -73,6 +73,7 @@ func (s *Server) admitCall(ctx context.Context, ranges []*kvv1.KeyRange, withVer
 			return 0, err
 		}
 		parts, bytes := kvop.MeasureRange(r)
+		parts += len(r.FirstExpirations)
 		memory += 2 * (parts*arcOverhead + bytes) // the message and its conversion
 	}
 	s.usage(ctx).Charge(userlimit.Cost{Requests: min(len(ranges), keyrange.FewRanges+len(ranges)/keyrange.FewRanges) - 1})

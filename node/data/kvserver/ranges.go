@@ -57,6 +57,7 @@ type nodeScan struct {
 	spec     scan.Spec
 	read     replica.NodeReadSpec
 	keepOpen bool
+	forCheck bool
 	snapshot scanSnapshot
 }
 
@@ -80,7 +81,7 @@ func (n *nodeScan) serve() error {
 }
 
 func (n *nodeScan) run(r *kvv1.NodeScanRequest) error {
-	n.keepOpen = r.GetKeepOpen()
+	n.keepOpen, n.forCheck = r.GetKeepOpen(), r.GetForCheck()
 	if err := n.admit(r); err != nil {
 		return err
 	}
@@ -181,6 +182,9 @@ func (n *nodeScan) pager(view NodeView, page *kvv1.NodeScanPage) (*pager, error)
 		message.Items, message.Last, message.Done = scanItems(from.Items), from.Last, from.Done
 		message.Seeks, message.Examined = cost.Seeks, cost.Examined
 		message.Sums, message.Expired = scanSums(from.Sums), p.scan.TakeExpired()
+		if n.forCheck {
+			message.FirstExpirations = expirationsToProto(p.scan.TakeFirstExpirations())
+		}
 		if n.spec.CountOnly {
 			message.Count = from.Count
 		}
@@ -205,6 +209,13 @@ func (n *nodeScan) pager(view NodeView, page *kvv1.NodeScanPage) (*pager, error)
 		p.scan = begin(n.spec, info.Parts, at)
 		return nil
 	})
+}
+
+func expirationsToProto(expirations []scan.Expiration) (pb []*kvv1.ArcVersion) {
+	for _, e := range expirations {
+		pb = append(pb, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(e.Slots.From), To: uint32(e.Slots.To)}, Version: e.Time})
+	}
+	return pb
 }
 
 func nodeScanSpec(r *kvv1.NodeScanRequest) (scan.Spec, error) {

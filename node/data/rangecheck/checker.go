@@ -39,6 +39,8 @@ type Condition struct {
 	// Since covers all slots of the range. With Empty, only the checker sets it. Otherwise
 	// Request.Shared applies if there are none.
 	Since []replica.ArcVersion
+	// FirstExpirations has shard times instead of versions. The condition is false from any of them on.
+	FirstExpirations []replica.ArcVersion
 }
 
 func (c *Condition) usesShared() bool { return !c.Empty && len(c.Since) == 0 }

@@ -78,7 +78,7 @@ func (f *fake) current(_ context.Context, spec *replica.NodeReadSpec) ([]Current
 	if spec.Level == replica.Linearizable || len(spec.MinVersions) > 0 && spec.MinVersions[0].Version > f.version {
 		runOnce(&f.catchUp)
 	}
-	return []Current{{f, allSlots, 1}}, nil
+	return []Current{{Replica: f, Slots: allSlots, Epoch: 1}}, nil
 }
 
 func (f *fake) change(kind state.ChangeKind, key string) {

@@ -71,7 +71,7 @@ func (c *Checker) tryHold(ctx context.Context, req *kvv1.HoldRequest, r *holds.R
 		err  error
 	}
 	forPeers := &kvv1.HoldRequest{
-		Ranges: req.Ranges, Id: req.Id, OnBehalfOf: req.OnBehalfOf,
+		Ranges: req.Ranges, Id: req.Id, OnBehalfOf: req.OnBehalfOf, DelaysExpiration: req.DelaysExpiration,
 		UsualLengthUs: uint64(r.Usual.Length.Microseconds()), Rested: r.Usual.Rested, Placement: r.Placement,
 	}
 	nodes := c.opts.Map().Nodes()
@@ -126,6 +126,7 @@ func holdRequestOf(req *kvv1.HoldRequest) *holds.Request {
 	}
 	r := holds.NewRequest(req.OnBehalfOf, req.Id, ranges)
 	r.SetWrites(req.Writes)
+	r.DelaysExpiration = req.DelaysExpiration
 	return r
 }
 

@@ -145,7 +145,10 @@ func (p peerService) PlaceHold(req *kvv1.HoldRequest, rpc peerv1.RangeChecks_Pla
 
 // ConditionOf converts a valid comparison of a range.
 func ConditionOf(c *kvv1.Compare) Condition {
-	return Condition{kvop.RangeOf(c.Range), c.Kind == kvv1.CompareKind_COMPARE_KIND_RANGE_EMPTY, versionsFromProto(c.Range.GetVersions())}
+	return Condition{
+		Range: kvop.RangeOf(c.Range), Empty: c.Kind == kvv1.CompareKind_COMPARE_KIND_RANGE_EMPTY,
+		Since: versionsFromProto(c.Range.GetVersions()), FirstExpirations: versionsFromProto(c.Range.GetFirstExpirations()),
+	}
 }
 
 // SharedVersionsOf converts those of a valid transaction, which may have none.
@@ -161,6 +164,7 @@ func SharedVersionsOf(t *kvv1.Txn) (versions []replica.ArcVersion) {
 func (c Condition) proto() *kvv1.Compare {
 	pb := &kvv1.Compare{Kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, Range: kvop.RangeToProto(c.Range)}
 	pb.Range.Versions = versionsToProto(c.Since)
+	pb.Range.FirstExpirations = versionsToProto(c.FirstExpirations)
 	if c.Empty {
 		pb.Kind = kvv1.CompareKind_COMPARE_KIND_RANGE_EMPTY
 	}

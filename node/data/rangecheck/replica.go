@@ -31,6 +31,14 @@ type Current struct {
 	Replica
 	Slots shardmap.Arc
 	Epoch uint64
+	// ScanTime is at least the shard time by which any earlier linearizable scan has hidden expired keys.
+	ScanTime uint64
+}
+
+// hasReached reports whether a scan may have hidden a key that expires in some slots at a time. The history
+// shows that only when the key is removed (EV1).
+func (r Current) hasReached(expiration replica.ArcVersion) bool {
+	return expiration.Arc.Overlaps(r.Slots) && expiration.Version <= r.ScanTime
 }
 
 var errResized = kverr.New(kverr.Unavailable, "the shard was split or merged during the check")
@@ -168,6 +176,9 @@ func (l *localCheck) evaluate(ctx context.Context, r Current, writers []*locks.L
 	res := Result{Verdict: Unchanged, checked: []replica.ArcVersion{{Arc: r.Slots, Version: tail.UpTo()}}}
 	var searches []search
 	for i, cond := range l.Conditions {
+		if slices.ContainsFunc(cond.FirstExpirations, r.hasReached) {
+			res.add(Result{Verdict: Changed, Condition: i})
+		}
 		keys, ok := cond.InSlots(r.Slots)
 		if !ok || res.Verdict == Changed {
 			continue

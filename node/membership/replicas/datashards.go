@@ -89,8 +89,8 @@ func (s DataShards) Current(ctx context.Context, spec *replica.NodeReadSpec) (cu
 	if store == nil {
 		return nil, errNoStore
 	}
-	err = store.Scans().Current(ctx, spec, s.usable, func(g *group.Group, slots shardmap.Arc, epoch uint64) {
-		current = append(current, rangecheck.Current{Replica: dataGroup{g}, Slots: slots, Epoch: epoch})
+	err = store.Scans().Current(ctx, spec, s.usable, func(g *group.Group, slots shardmap.Arc, epoch, now uint64) {
+		current = append(current, rangecheck.Current{Replica: dataGroup{g}, Slots: slots, Epoch: epoch, ScanTime: now})
 	})
 	return current, err
 }

@@ -6,6 +6,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -38,6 +39,7 @@ func (l *rangeLog) add(keys client.Keys, slots shardmap.Arc, position client.Tok
 				r.Versions = append(r.Versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)}, Version: version})
 			}
 		}
+		r.FirstExpirations = clienthooks.FirstExpirations(position).([]*kvv1.ArcVersion)
 		l.ranges = append(l.ranges, r)
 	}
 }

@@ -1,6 +1,9 @@
 package applied
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // TimeFloor is the least that shard time can be now, by this replica's monotonic clock:
 // when it applied an entry, shard time was at least that of the entry, and as much time
@@ -37,6 +40,11 @@ func (a *Replica) noteShardTime(time uint64) {
 // locked keys that it must not hide. Call it before opening the view. A lock from before that time is then
 // either in the result or resolved in the view, and a later one has expired its keys first (EV1).
 func (a *Replica) ScanExpiry(leaderTime uint64) (now uint64, locked map[string]bool) {
-	now = max(leaderTime, a.Current().ShardTime)
+	now = a.ScanTime(leaderTime)
 	return now, a.locks.LockedKeys()
+}
+
+// ScanTime is the time of ScanExpiry. It never passes the leader's, which a hold may keep behind the applied entries.
+func (a *Replica) ScanTime(leaderTime uint64) uint64 {
+	return cmp.Or(leaderTime, a.Current().ShardTime)
 }

@@ -84,6 +84,7 @@ func (w *Writer) rest(t *role.Leadership, h *Hold) {
 	}
 	h.leads, h.View = t, view
 	h.Now, h.Locked = w.role.ShardNow(), w.applied.Locks().LockedKeys()
+	w.RaiseScanTime(h.Now)
 	h.begun <- err
 	if err != nil {
 		return

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/raftstore/group/admission"
@@ -42,6 +43,7 @@ type Writer struct {
 	queue     *writeQueue
 	proposals *Proposals
 	holds     chan *Hold
+	scanTime  atomic.Uint64 // see RaiseScanTime
 }
 
 // New returns a writer that refuses writes until Open is called.

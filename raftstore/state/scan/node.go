@@ -137,9 +137,14 @@ func (s *Spec) wantsValues() bool { return !s.KeysOnly && !s.CountOnly }
 // parts are sorted and disjoint.
 type parts []Part
 
+// search returns the index of the first part that ends behind a slot.
+func (ps parts) search(slot shardmap.Slot) int {
+	return sort.Search(len(ps), func(i int) bool { return ps[i].Slots.To > slot })
+}
+
 // find returns the part that has a slot, or nil.
 func (ps parts) find(slot shardmap.Slot) *Part {
-	i := sort.Search(len(ps), func(i int) bool { return ps[i].Slots.To > slot })
+	i := ps.search(slot)
 	if i == len(ps) || ps[i].Slots.From > slot {
 		return nil
 	}
@@ -149,7 +154,7 @@ func (ps parts) find(slot shardmap.Slot) *Part {
 // nearest returns the first slot of any part from this one on, in the direction of a scan. It requires a
 // slot within the hull.
 func (ps parts) nearest(slot shardmap.Slot, reverse bool) shardmap.Slot {
-	i := sort.Search(len(ps), func(i int) bool { return ps[i].Slots.To > slot })
+	i := ps.search(slot)
 	switch {
 	case ps[i].Slots.Contains(slot):
 		return slot

@@ -210,13 +210,6 @@ func newScan(spec Spec, of parts, at Cursor) *Scan {
 	return s
 }
 
-// TakeExpired returns keys that were passed over since its last call, up to about maxExpiredBytes of them.
-func (s *Scan) TakeExpired() [][]byte {
-	keys := s.probe.passed
-	s.probe.passed, s.probe.passedBytes = nil, 0
-	return keys
-}
-
 // Cost is what was done so far.
 func (s *Scan) Cost() Cost { return s.cost }
 
@@ -349,28 +342,10 @@ type probe struct {
 	listsExpired bool
 	passed       [][]byte // expired keys
 	passedBytes  int
+	first        []firstExpiration // of each part; nil until a key has a TTL
 
 	bounder Bounder // at, or nil
 	bounds  []byte  // the buffer of its bounds
-}
-
-const maxExpiredBytes = 64 << 10
-
-// expired reports whether the key at the cursor, which has this value, is to be passed over.
-func (p *probe) expired(v *state.Value) bool {
-	if v.Expires == 0 {
-		return false
-	}
-	slot, stored, _ := state.ParseDataKey(p.at.Key())
-	if !v.Due(p.parts.find(slot).Now) || p.locked[string(stored)] {
-		return false
-	}
-	if p.listsExpired && p.passedBytes < maxExpiredBytes {
-		key, _ := p.db.Load(stored)
-		p.passed = append(p.passed, bytes.Clone(key))
-		p.passedBytes += len(key) + itemOverhead
-	}
-	return true
 }
 
 // seek goes to the first data key of a slot at or behind a user's key, or to the

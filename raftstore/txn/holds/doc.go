@@ -1,6 +1,6 @@
 // Package holds delays the writes in key ranges, so that a reader can find those ranges unchanged
 // (docs/design/snapshots.md). A node has one [Table], which its writes enter before they take any lock. Holds
-// are advisory: no result depends on them.
+// are advisory: no guarantee but progress depends on them.
 //
 //   - RG4: a hold lasts at most [MaxHold], and no write waits for longer. The holds of one user delay a
 //     node's writes for at most a quarter of the time, apart from a bounded burst, and so do all holds

@@ -198,3 +198,32 @@ func BenchmarkEnterBesideHolds(b *testing.B) {
 		})
 	}
 }
+
+func TestRG4_HoldsDelayExpirationsTogetherAndNotForLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		place := func(user string) (*Hold, error) {
+			r := NewRequest(user, 1, only(user))
+			r.DelaysExpiration = true
+			return table.Place(r)
+		}
+		delay := func() time.Duration { return table.ExpirationDelay(shardmap.Arc{To: 1}) }
+		first, _ := place("a")
+		time.Sleep(maxJoinDelay)
+		second, _ := place("b")
+		first.Release()
+		if got := delay(); got != maxJoinDelay {
+			t.Errorf("after the first hold, the delay is %v", got)
+		}
+		time.Sleep(time.Millisecond)
+		if _, err := place("c"); !errors.Is(err, kverr.Overloaded) {
+			t.Errorf("a late hold has got %v", err)
+		}
+		second.Release()
+		third, err := place("c")
+		if err != nil || delay() != 0 {
+			t.Fatalf("after a break, the delay is %v: %v", delay(), err)
+		}
+		third.Release()
+	})
+}

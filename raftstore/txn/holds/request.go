@@ -23,6 +23,8 @@ type Request struct {
 	Usual Usual
 	// Placement is the hold's name for Table.Charge. It may be empty.
 	Placement string
+	// DelaysExpiration makes the hold count for Table.ExpirationDelay, unless the holder only reads.
+	DelaysExpiration bool
 
 	user   string
 	id     uint64
@@ -61,6 +63,14 @@ func (r *Request) SetWrites(keys [][]byte) {
 		bytes += rangeOverhead + len(key)
 	}
 	r.weight = min(r.weight+bytes/bytesPerWeight, maxWeight)
+}
+
+func (r *Request) slots() []shardmap.Arc {
+	all := make([]shardmap.Arc, len(r.all))
+	for i, keys := range r.all {
+		all[i] = keys.Slots
+	}
+	return keyrange.Union(all)
 }
 
 // Line returns the user, because only the holds of one user take turns.

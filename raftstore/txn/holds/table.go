@@ -10,6 +10,7 @@ import (
 	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 const (
@@ -19,6 +20,8 @@ const (
 	maxUserWeight = 256 * minWeight
 	maxNodeWeight = 4 * maxUserWeight
 	retryAfter    = 20 * time.Millisecond
+	// maxJoinDelay is for how long further holds can prolong a delay of expirations.
+	maxJoinDelay = 100 * time.Millisecond
 )
 
 // Table has the holds of a node, and its writes in flight. The zero value is ready for concurrent use.
@@ -33,7 +36,8 @@ type Table struct {
 	budgets map[string]*budget // by user
 	readers budget             // of all holds without an ID
 	waits   waitAccounts
-	writes  *Write // a linked list, so that entering allocates nothing
+	stopped time.Time // since when its holds have delayed expirations without a break
+	writes  *Write    // a linked list, so that entering allocates nothing
 }
 
 // Hold delays the new writes in some ranges.
@@ -45,6 +49,7 @@ type Hold struct {
 	weight                  int
 	placement               string
 	began                   time.Time
+	delaysExpirationIn      []shardmap.Arc
 	unfunded                bool // it ends when it would be charged
 	drained, charged, ended chan struct{}
 
@@ -61,6 +66,9 @@ func (t *Table) Place(r *Request) (*Hold, error) {
 	h := &Hold{
 		table: t, id: r.id, owner: state.OwnerOf(r.user), ranges: r.ranges, weight: r.weight, placement: r.Placement,
 		drained: make(chan struct{}), charged: make(chan struct{}), ended: make(chan struct{}),
+	}
+	if r.DelaysExpiration && r.id != 0 {
+		h.delaysExpirationIn = r.slots()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,6 +87,14 @@ func (t *Table) Place(r *Request) (*Hold, error) {
 	if b.weight+h.weight > maxUserWeight || t.weight+h.weight > maxNodeWeight {
 		wait = max(wait, retryAfter)
 	}
+	// Such holds share one time, or the end of one would let the keys of the next expire under it.
+	stopped := t.stopped
+	if !slices.ContainsFunc(t.holds, (*Hold).delaysExpiration) {
+		stopped = now
+	}
+	if h.delaysExpiration() && now.Sub(stopped) > maxJoinDelay {
+		wait = max(wait, retryAfter)
+	}
 	if wait > 0 {
 		return nil, &kverr.Error{Kind: kverr.Overloaded, RetryAfter: wait, Message: "holds have reached their limit on this node; retry"}
 	}
@@ -91,7 +107,7 @@ func (t *Table) Place(r *Request) (*Hold, error) {
 	if h.earlier == 0 {
 		close(h.drained)
 	}
-	h.began = now
+	h.began, t.stopped = now, stopped
 	h.expiry = time.AfterFunc(MaxHold, h.Release)
 	t.holds = append(t.holds, h)
 	t.weight += h.weight
@@ -113,6 +129,18 @@ func (t *Table) budgetOf(user string, now time.Time) *budget {
 
 // Active reports whether there is any hold. It costs one atomic load.
 func (t *Table) Active() bool { return t.active.Load() }
+
+// ExpirationDelay returns for how long holds have delayed the expirations in some slots, or 0.
+func (t *Table) ExpirationDelay(slots shardmap.Arc) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.holds {
+		if slices.ContainsFunc(h.delaysExpirationIn, slots.Overlaps) {
+			return time.Since(t.stopped)
+		}
+	}
+	return 0
+}
 
 // Has reports whether the hold with an ID is in effect.
 func (t *Table) Has(id uint64) bool {
@@ -162,6 +190,8 @@ func (h *Hold) Charged() <-chan struct{} { return h.charged }
 
 // Ended is closed when the hold has been released or has expired.
 func (h *Hold) Ended() <-chan struct{} { return h.ended }
+
+func (h *Hold) delaysExpiration() bool { return len(h.delaysExpirationIn) > 0 }
 
 func (h *Hold) hasEnded() bool { return h.expiry == nil }
 

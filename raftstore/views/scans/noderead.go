@@ -55,16 +55,17 @@ func (s *Service) sharesOf(slots []shardmap.Arc, usable func(*shardmap.Record) b
 }
 
 // Current makes the local replicas of some slots as new as spec asks, like NodeView. It calls ready for
-// those that get there in time, with the slots and their epoch from before the wait.
+// those that get there in time, with the slots and their epoch from before the wait, and with the
+// shard time by which a view would hide expired keys.
 func (s *Service) Current(ctx context.Context, spec *replica.NodeReadSpec, usable func(*shardmap.Record) bool,
-	ready func(g *group.Group, slots shardmap.Arc, epoch uint64)) error {
+	ready func(g *group.Group, slots shardmap.Arc, epoch, now uint64)) error {
 	shares := s.sharesOf(spec.Slots, usable)
 	if err := s.makeCurrent(ctx, spec, shares); err != nil {
 		return err
 	}
 	for i := range shares {
 		if sh := &shares[i]; sh.err == nil {
-			ready(sh.group, sh.arc, sh.epoch)
+			ready(sh.group, sh.arc, sh.epoch, sh.group.Applied().ScanTime(sh.now))
 		}
 	}
 	return nil

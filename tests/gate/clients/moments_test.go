@@ -363,21 +363,114 @@ func TestEV1_NoTransactionCommitsOnAKeyThatAnotherHasSeenExpired(t *testing.T) {
 	})
 }
 
-func TestRG5_AnUpdateFinishesWhereKeysExpireAllTheTime(t *testing.T) {
+// A reader removes no key, so the history shows nothing until the next sweep.
+func TestEV1_NoTransactionCommitsOnAKeyThatAReaderHasMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{Latency: 2 * time.Millisecond})), t.Context()
-		var writers sync.WaitGroup
-		for i := range 1500 { // one each millisecond
-			writers.Go(func() { putExpiring(app, fmt.Sprintf("d/%04d", i*7%1500), time.Duration(200+i)*time.Millisecond) })
+		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
+		// Each of these reads the session, and returns a function that reports whether its commit has succeeded.
+		inTx := func(read func(*client.Tx)) func() bool {
+			tx, err := app.Begin(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			read(tx.Tx)
+			tx.Put("data", nil)
+			return func() bool { return !errors.Is(tx.Commit(), client.ErrConflict) }
 		}
-		writers.Wait()
-		time.Sleep(300 * time.Millisecond)
-		var left int
-		err := app.Update(ctx, func(tx *client.Tx) error { left = countIn(tx); tx.Put("k", nil); return nil })
-		if left == 0 || err != nil {
-			t.Errorf("the update has seen %d keys: %v", left, err)
+		for name, begin := range map[string]func() func() bool{
+			"scan":  func() func() bool { return inTx(func(tx *client.Tx) { countIn(tx) }) },
+			"count": func() func() bool { return inTx(func(tx *client.Tx) { _, _ = tx.Count(busyDir) }) },
+			"list": func() func() bool {
+				return inTx(func(tx *client.Tx) {
+					for range tx.List("d/", "/") {
+					}
+				})
+			},
+			"unchanged": func() func() bool {
+				var report client.ScanReport
+				if _, err := app.Count(ctx, busyDir, client.WithReport(&report)); err != nil {
+					t.Fatal(err)
+				}
+				txn := app.Txn().If(client.Unchanged(busyDir, report.Token())).Then(client.OpPut("data", nil))
+				return func() bool {
+					result, err := txn.Commit(ctx, client.CrossSlot())
+					return err != nil || result.Succeeded
+				}
+			},
+		} {
+			for range 3 { // the removal may come first by chance
+				putExpiring(app, "d/sessions/1", 70*time.Millisecond)
+				commit := begin()
+				time.Sleep(71 * time.Millisecond)
+				if n, err := app.Count(ctx, busyDir); n != 0 || err != nil {
+					t.Fatalf("counted %d: %v", n, err)
+				}
+				if commit() {
+					t.Errorf("the commit after the %s has had no conflict", name)
+				}
+			}
 		}
 	})
+}
+
+func TestEV1_AKeyThatALoopHasNotReachedMayExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
+		putExpiring(app, "d/a", time.Hour)
+		putExpiring(app, "d/b", 70*time.Millisecond)
+		runs := 0
+		err := app.Update(ctx, func(tx *client.Tx) error {
+			runs++
+			for range tx.Scan(busyDir) {
+				break
+			}
+			time.Sleep(71 * time.Millisecond)
+			tx.Put("data", nil)
+			return nil
+		})
+		if runs != 1 || err != nil {
+			t.Errorf("the function has run %d times: %v", runs, err)
+		}
+	})
+}
+
+func TestRG5_AnUpdateFinishesWhereKeysExpireAllTheTime(t *testing.T) {
+	for name, beside := range map[string]func(application) error{
+		"nothing": func(application) error { return nil },
+		"a reader": func(app application) error {
+			_, err := app.Count(app.t.Context(), busyDir)
+			return err
+		},
+		"a writer of other keys": func(app application) error {
+			_, err := app.Put(app.t.Context(), fmt.Sprint("other/", time.Now().UnixMilli()), nil)
+			return err
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{Latency: 2 * time.Millisecond})), t.Context()
+			var others sync.WaitGroup
+			for i := range 1500 { // one each millisecond
+				others.Go(func() { putExpiring(app, fmt.Sprintf("d/%04d", i*7%1500), time.Duration(200+i)*time.Millisecond) })
+			}
+			others.Wait()
+			time.Sleep(300 * time.Millisecond)
+			var finished atomic.Bool
+			others.Go(func() {
+				for ; !finished.Load(); time.Sleep(5 * time.Millisecond) {
+					if err := beside(app); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+			var left int
+			err := app.Update(ctx, func(tx *client.Tx) error { left = countIn(tx); tx.Put("k", nil); return nil })
+			finished.Store(true)
+			others.Wait()
+			if left == 0 || err != nil {
+				t.Errorf("beside %s, the update has seen %d keys: %v", name, left, err)
+			}
+		})
+	}
 }
 
 func TestRG6_AListingAvoidsANodeThatCanKeepNoSnapshot(t *testing.T) {

@@ -8,10 +8,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringfort/ringfort/internal/keyrange"
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storetest"
+	"github.com/ringfort/ringfort/raftstore/txn/holds"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -68,6 +70,34 @@ func TestEV1_AScanDoesNotHideAKeyWhileItsLockIsApplied(t *testing.T) {
 		defer ofNode.Close()
 		if info := ofNode.Info(); info.Parts[0].Now >= deadline && !info.Locked["k"] {
 			t.Error("the view of the node hides the key")
+		}
+	})
+}
+
+// Only the next leader has the hold, as after a lost message.
+func TestEV1_AHoldDoesNotSetTheScanTimeBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		g, next := c.Leader(2), c.Follower(2)
+		request := holds.NewRequest("", 1, []keyrange.Range{{Slots: storetest.WholeRing}})
+		request.DelaysExpiration = true
+		hold, err := next.Locks().Holds().Place(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer hold.Release()
+		time.Sleep(100 * time.Millisecond)
+		before := g.Writes().ScanTime()
+		if err := g.TransferLeadership(t.Context(), next.Node()); err != nil {
+			t.Fatal(err)
+		}
+		after := c.Leader(2).Writes().ScanTime()
+		if delay := next.Locks().Holds().ExpirationDelay(storetest.WholeRing); delay == 0 {
+			t.Fatal("the hold has ended too early")
+		}
+		if after < before {
+			t.Errorf("the scan time has gone back by %d µs", before-after)
 		}
 	})
 }

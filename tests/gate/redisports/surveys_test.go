@@ -167,6 +167,44 @@ func TestRP8_ScriptsClearACacheBesideItsWriters(t *testing.T) {
 	})
 }
 
+// With some of the TTLs, the session expires while the commit is on its way to the leader.
+func TestEV1_NoScriptCommitsOnAKeyThatAReaderHasMissed(t *testing.T) {
+	const script = "return redis.call('SET', KEYS[1], #redis.call('KEYS', 'session'))"
+	withCluster(t, nodetest.Options{Latency: 10 * time.Millisecond}, func(t *testing.T, c *cluster) {
+		c.lead("seen", 0)
+		reader, writer := c.connect(plainPort, 0), c.connect(plainPort, 1)
+		for ttl := 20 * time.Millisecond; ttl < 120*time.Millisecond; ttl += 3 * time.Millisecond {
+			reader.do("DEL seen")
+			expired := time.After(ttl + time.Millisecond)
+			reader.want(fmt.Sprint("SET session v PX ", ttl.Milliseconds()), "OK")
+			var running sync.WaitGroup
+			running.Go(func() { writer.want(evalOf(script, "1 seen"), "OK") })
+			<-expired
+			cameFirst := reader.do("KEYS *").String() == "[]"
+			running.Wait()
+			if seen := reader.do("GET seen").String(); cameFirst && seen != `"0"` {
+				t.Errorf("with a TTL of %v, the script has seen %s keys after a reader saw none", ttl, seen)
+			}
+		}
+	})
+}
+
+func TestRG5_AScriptFinishesWhereKeysExpireAllTheTime(t *testing.T) {
+	withCluster(t, nodetest.Options{Latency: 2 * time.Millisecond}, func(t *testing.T, c *cluster) {
+		s := c.connect(plainPort, 0)
+		var sets []string
+		for i := range 1000 { // one each millisecond
+			sets = append(sets, fmt.Sprintf("SET session:%d v PX %d", i, 200+i))
+		}
+		s.pipeline(sets...)
+		time.Sleep(300 * time.Millisecond)
+		reply := s.do(evalOf("local n = #redis.call('KEYS', 'session:*') redis.call('SET', KEYS[1], n) return n", "1 seen"))
+		if left, _ := strconv.Atoi(reply.String()); left == 0 {
+			t.Errorf("the script has returned %v", reply)
+		}
+	})
+}
+
 func TestRP8_TransactionsSurveyABusyDatabase(t *testing.T) {
 	withCluster(t, sixShards, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
