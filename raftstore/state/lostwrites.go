@@ -10,7 +10,9 @@ import (
 // This file tells the etcd namespaces of a shard that they may have lost writes (NS4).
 
 // noteLostWrites marks all namespaces. A frozen shard writes nothing, so it waits for its thaw. It does not
-// store its position either, so after a restart it applies the same entry again.
+// store its position either, so after a restart it applies the same entry again. A merge cannot carry the
+// mark over, because the left shard's log does not say whether the discard came first. Whoever asked for the
+// discard must repeat it in the merged shard.
 func (m *Machine) noteLostWrites(b Batch) error {
 	m.lostWhileFrozen = m.lineage.Frozen()
 	if m.lostWhileFrozen || m.record.Shard == shardmap.SystemShard {

@@ -85,6 +85,32 @@ func TestNS4_AFrozenShardMarksItsNamespacesWhenItThaws(t *testing.T) {
 	}
 }
 
+func TestNS4_ADiscardAfterAMergeMarksTheNamespacesThatWereTakenIn(t *testing.T) {
+	left, right, s, plan := parts(t)
+	step := func(m *Machine, step MergeStep) {
+		plan.Step = step
+		plan.Term = initialTerm
+		applyOwn(t, m, s, plan.AppendTo(nil))
+	}
+	step(right, MergeThaw)
+	name := "n"
+	for !right.Record().Arc.Contains(shardmap.SlotOf(database.NamespaceKey(name))) {
+		name += "n"
+	}
+	apply(t, right, s, Entry{Ops: []Op{createNamespace(name)}})
+	plan.Right = right.Record()
+	step(right, MergeFreeze)
+	applyOwn(t, right, s, Discard{ShardTime: 5000}.AppendTo(nil))
+	step(left, MergeCommit)
+	if isCopied(t, s, name) {
+		t.Error("the merge depends on a discard that other replicas may apply after it")
+	}
+	applyOwn(t, left, s, Discard{ShardTime: 5000}.AppendTo(nil))
+	if !isCopied(t, s, name) {
+		t.Error("the namespace is not marked")
+	}
+}
+
 func TestAReplayCannotFlushNamespaces(t *testing.T) {
 	m, s := newStandby(t)
 	r := Replay{Round: Round{Number: 1}, To: ReplayPoint{Slot: shardmap.Slots}, Ops: []Op{{Kind: OpFlush, Key: FlushKey(database.Namespaces, 0)}}}

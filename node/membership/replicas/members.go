@@ -50,7 +50,7 @@ func (s *Service) changeMembers(ctx context.Context, req *peerv1.ChangeMembersRe
 	}
 	switch {
 	case req.GetDiscardHistory():
-		return g.Record(), g.DiscardHistory(ctx)
+		return g.Record(), raftstore.DiscardHistory(ctx, g)
 	case c.Learn.ID == 0 && c.Promote == 0 && c.Remove == 0:
 		return g.Record(), nil
 	case c.Remove == g.Replica(): // its successor removes it
