@@ -36,6 +36,8 @@ func (r *runner) backUp(ctx context.Context) {
 	if r.entry.GetSchedule().GetContinuous() && r.Latest().IsZero() {
 		// The recording must begin before the first backup (BS7), but its failure must not prevent backups.
 		pause(ctx, r.segmentInterval(), r.started)
+		// A recording that begins creates its own backup, which makes a regular one unnecessary.
+		r.awaitOtherBackup(ctx)
 	}
 	retries := backoff.Policy{First: minRetry, Longest: min(every, maxRetry)}
 	for failures := 0; ctx.Err() == nil; {
@@ -125,7 +127,7 @@ func (r *runner) takeTurn(ctx context.Context, urgent bool) error {
 	}
 }
 
-// awaitOtherBackup waits for the backup that has interrupted the regular one, and usually replaces it.
+// awaitOtherBackup waits for a backup that the recording may be creating, which usually replaces the regular one.
 func (r *runner) awaitOtherBackup(ctx context.Context) {
 	pause(ctx, minRetry, nil) // so that it has its turn first
 	if r.takeTurn(ctx, false) == nil {

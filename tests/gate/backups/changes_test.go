@@ -105,6 +105,22 @@ func TestBS7_RecordingOutlastsACrashAndAnOutage(t *testing.T) {
 	})
 }
 
+func TestANewContinuousScheduleBeginsWithOneBackup(t *testing.T) {
+	for _, packTime := range []time.Duration{0, 10 * time.Second} {
+		inSite(t, nodetest.Options{}, func(s *site) {
+			s.delay.Store(int64(packTime))
+			s.must(s.ScheduleBackups(s.Context(), continuous()))
+			time.Sleep(2 * time.Minute) // This virtual time lets a second backup finish.
+			ids, err := backup.IDs(s.Context(), &s.shared)
+			s.must(err)
+			if len(ids) != 1 {
+				s.Errorf("if a pack takes %s, the backups are %v, want one", packTime, ids)
+			}
+			s.wantWarnings()
+		})
+	}
+}
+
 func TestBS7_TheFirstBackupWaitsForAPositionButNotForever(t *testing.T) {
 	inSite(t, oneSlowNode, func(s *site) {
 		s.hanging.Store(&operation{prefix: "changes/", put: true})
