@@ -277,7 +277,11 @@ func noteFirst(out *output.Printer, more string) func(format string, args ...any
 
 func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.File, to ndjson.Store, opts ndjson.Options, bar *output.Bar) error {
 	out := env.Out
-	deleting := f.ifAbsent && clusterops.HasDeleteJobs(ctx, env)
+	var deletes *deleteWatch
+	if f.ifAbsent {
+		deletes = watchDeletes(ctx, env, to)
+		to = deletes
+	}
 	if f.acks != "" {
 		file, err := os.OpenFile(f.acks, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 		if err != nil {
@@ -311,7 +315,7 @@ func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.
 	if result.InDoubt > 0 {
 		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the import again: it is safe to write the same values twice"}
 	}
-	if err == nil && result.Existing > 0 && (deleting || clusterops.HasDeleteJobs(ctx, env)) {
+	if err == nil && f.ifAbsent && result.Existing > 0 && deletes.endangersSkipped(ctx, env) {
 		return clusterops.ErrSkippedBesideDelete
 	}
 	return importError(f, input, err, result.Records, result.BadLines-result.Leased, result.Exports)

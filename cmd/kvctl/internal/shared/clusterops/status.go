@@ -109,7 +109,7 @@ func FindNode(nodes []health.Node, named string) (health.Node, error) {
 		Err: fmt.Errorf("the cluster has no node %q; its nodes are %s", named, strings.Join(output.Strings(nodes, admin.NodeName), ", "))}
 }
 
-// ErrSkippedBesideDelete ends a command that has kept existing keys while HasDeleteJobs was true.
+// ErrSkippedBesideDelete ends a command that has kept existing keys which a delete job may remove.
 var ErrSkippedBesideDelete = &exit.Error{Code: exit.Conflict, Err: errors.New("a range delete was running, and may remove keys that were skipped because they existed"),
 	Hint: "see kvctl job list, and retry when the job has ended or was canceled with kvctl job cancel"}
 

@@ -68,6 +68,22 @@ func TestSkippingKeysBesideADeleteJobFails(t *testing.T) {
 	})
 }
 
+func TestAnImportFailsOnlyForSkippedKeysThatADeleteJobCovers(t *testing.T) {
+	const (
+		otherKey      = `{"key":"other","value":"v"}` + "\n"
+		otherDatabase = `{"db":1,"key":"k0099","value":"v"}` + "\n"
+		coveredList   = `{"key":"klist","list":["x"]}` + "\n"
+		coveredButNew = `{"key":"knew","value":"v"}` + "\n"
+	)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1)
+		s.load(exit.OK, numberedRecords(100)+otherKey+otherDatabase+coveredList)
+		s.kvctl("delete-range", "k", "--yes", "--detach", "--rate", "1")
+		s.load(exit.OK, otherKey+otherDatabase+coveredButNew, "--if-absent")
+		s.load(exit.Conflict, otherKey+coveredList, "--if-absent")
+	})
+}
+
 func TestHalfARestoreIsNotRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, dir := recordedSite(t)
