@@ -37,7 +37,7 @@ func TestDumpsOfOtherStores(t *testing.T) {
 func TestDumpsWithWhatHasNoPlace(t *testing.T) {
 	for text, want := range map[string]string{
 		etcdHeader + `,"kvs":[{"key":"YQ==","value":"Yg==","lease":7587869085458466050}],"count":1}`: "the key has a lease",
-		etcdHeader + `,"kvs":[` + etcdKey + `],"count":2}`:                                           "the etcd dump has 1 records but should have 2",
+		etcdHeader + `,"kvs":[` + etcdKey + `],"count":2}`:                                           "the etcd dump has 1 record but should have 2",
 		etcdHeader + `,"kvs":[` + etcdKey:                                                            "the file ends inside the JSON array",
 		`{"key":"a","flags":0,"value":"plain text"}`:                                                 `"flags" marks a Consul record, but "value" is not base64`,
 		`{"key":"a","flags":42,"value":""}`:                                                          "has the flags 42",

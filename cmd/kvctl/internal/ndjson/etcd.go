@@ -84,16 +84,16 @@ func (d *etcdDump) end(line int, text []byte) error {
 	case tail.Count > d.found: // etcd counts the keys before it filters them by revision
 		return &IncompleteError{Line: line, Partial: true, Err: textfile.Errorf(
 			"create or copy the file again, unless it was made with a filter such as --min-mod-rev; "+partialFix,
-			"the etcd dump has %d records but should have %d", d.found, tail.Count)}
+			"the etcd dump has %s but should have %d", countOf(d.found, "record"), tail.Count)}
 	case tail.Count != d.found:
-		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the etcd dump has %d records but should have %d", d.found, tail.Count)}
+		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the etcd dump has %s but should have %d", countOf(d.found, "record"), tail.Count)}
 	}
 	return nil
 }
 
 func (d *etcdDump) keysOnlyError() error {
 	return textfile.Errorf("run etcdctl get without --keys-only, or use --allow-empty-values if the values are really empty",
-		"the etcd dump has %d keys and no values, as if it was made with --keys-only", d.found)
+		"the etcd dump has %s and no values, as if it was made with --keys-only", countOf(d.found, "key"))
 }
 
 // etcdRecord converts an element. Keys and values are base64, and an empty value is left out.

@@ -7,6 +7,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 )
 
@@ -79,9 +81,9 @@ func (m *marks) take(line int, text []byte) (isMark bool, err error) {
 	m.time = time.Time{}
 	switch {
 	case begun == 0:
-		return true, &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "an export of %d records ends here, but its first line is missing", meant)}
+		return true, &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "an export of %s ends here, but its first line is missing", countOf(meant, "record"))}
 	case found != meant:
-		return true, &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export has %d records but should have %d", found, meant)}
+		return true, &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export has %s but should have %d", countOf(found, "record"), meant)}
 	}
 	m.whole++
 	return true, nil
@@ -94,7 +96,7 @@ func (m *marks) end(line int) error {
 	}
 	begun := m.begun
 	m.begun = 0
-	return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export that starts on line %d is truncated: it has %d records, and its last line is missing", begun, m.records)}
+	return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export that starts on line %d is truncated: it has %s, and its last line is missing", begun, countOf(m.records, "record"))}
 }
 
 // endEarly takes the last line of an export that failed, or that skipped unavailable shards.
@@ -114,7 +116,12 @@ func (m *marks) endEarly(line int, text []byte) error {
 	m.begun, m.records = 0, 0
 	m.time = time.Time{}
 	if begun > 0 && found != *mark.Records {
-		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export has %d records but should have %d", found, *mark.Records)}
+		return &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the export has %s but should have %d", countOf(found, "record"), *mark.Records)}
 	}
 	return &IncompleteError{Line: line, Partial: true, Err: textfile.Errorf(partialFix, "the export reports: %s", mark.Reason)}
+}
+
+// countOf omits the separators of english.Plural, because the counts are compared with those in the input.
+func countOf(n int, noun string) string {
+	return fmt.Sprintf("%d %s", n, english.PluralWord(n, noun, ""))
 }

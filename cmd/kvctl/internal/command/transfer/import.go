@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ringfort/ringfort/client"
@@ -300,9 +301,9 @@ func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.
 			return err
 		}
 	}
-	out.Note("%s records: %s acknowledged, %d failed, %d in doubt, %d bad lines; %s in %.1f s, %s records/s",
-		humanize.Comma(int64(result.Records)), humanize.Comma(int64(result.Acknowledged)), result.Failed, result.InDoubt,
-		result.BadLines, humanize.IBytes(uint64(result.Bytes)), result.Seconds, humanize.Comma(int64(result.PerSecond)))
+	out.Note("%s: %s acknowledged, %d failed, %d in doubt, %s; %s in %.1f s, %s records/s",
+		english.Plural(result.Records, "record", ""), humanize.Comma(int64(result.Acknowledged)), result.Failed, result.InDoubt,
+		english.Plural(result.BadLines, "bad line", ""), humanize.IBytes(uint64(result.Bytes)), result.Seconds, humanize.Comma(int64(result.PerSecond)))
 	if f.ifAbsent {
 		out.Note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
@@ -345,19 +346,21 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 	for _, p := range found.Examples {
 		out.Note("line %d: %s: %s", p.Line, output.DescribeKey(p.Key), p.Problem)
 	}
-	out.Note("%s keys: %s equal, %d missing, %d different, %d unreadable, %d bad lines; %.1f s, %s keys/s",
-		humanize.Comma(int64(found.Keys)), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,
-		found.BadLines, found.Seconds, humanize.Comma(int64(found.PerSecond)))
+	out.Note("%s: %s equal, %d missing, %d different, %d unreadable, %s; %.1f s, %s keys/s",
+		english.Plural(found.Keys, "key", ""), humanize.Comma(int64(found.Equal)), found.Missing, found.Different, found.Unreadable,
+		english.Plural(found.BadLines, "bad line", ""), found.Seconds, humanize.Comma(int64(found.PerSecond)))
 	if found.Expired > 0 {
 		out.Note("expired keys not compared: %s", humanize.Comma(int64(found.Expired)))
 	}
 	// A line that ends the reading is told first: what is missing may be behind it.
 	if found.Missing+found.Different > 0 && (f.skipBad || !textinput.IsInputError(err)) {
 		return &exit.Error{Code: exit.Unhealthy, Err: errors.Join(
-			fmt.Errorf("%d keys are missing and %d have a different value", found.Missing, found.Different), err)}
+			fmt.Errorf("%s missing and %s a different value",
+				english.Plural(found.Missing, "key is", "keys are"), english.Plural(found.Different, "has", "have")), err)}
 	}
 	if err == nil && acked != nil && found.Keys < len(acked) {
-		return exit.Usagef("pass the file that was imported", "%d acknowledged keys are not in the input", len(acked)-found.Keys)
+		return exit.Usagef("pass the file that was imported", "%s not in the input",
+			english.Plural(len(acked)-found.Keys, "acknowledged key is", "acknowledged keys are"))
 	}
 	return importError(f, input, err, found.Records, found.BadLines-found.Leased, found.Exports)
 }

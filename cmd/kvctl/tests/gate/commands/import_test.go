@@ -108,7 +108,7 @@ func TestI3_AnUndecodableCharacterCostsOnlyItsRecord(t *testing.T) {
 		s := newSite(t, 1)
 		file := s.writeInput("{\"key\":\"bad\",\"value\":\"\x81\"}\n" + numberedRecords(300))
 		s.wantStderr(exit.Usage, "line 1: a character is not valid", "import", file, "--encoding", "windows-1252")
-		s.wantStderr(exit.OK, "300 acknowledged, 0 failed, 0 in doubt, 1 bad lines", "import", file, "--encoding", "windows-1252", "--skip-bad")
+		s.wantStderr(exit.OK, "300 acknowledged, 0 failed, 0 in doubt, 1 bad line;", "import", file, "--encoding", "windows-1252", "--skip-bad")
 		s.run(t.Context(), exit.Usage, "put a \x81\n", "txn", "--encoding", "windows-1252")
 		s.run(t.Context(), exit.OK, "# a comment\rput {t}a 1\rput {t}b 2\r", "txn")
 	})
