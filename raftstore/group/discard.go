@@ -21,7 +21,7 @@ const discardTimeout = 5 * time.Second
 
 // DiscardHistory makes every replica report the watch positions issued so far as compacted. It is for
 // a shard that has removed a replica with another history. This replica must lead.
-// After an error the call can be repeated.
+// After an error the call can be repeated. Call it through raftstore.DiscardHistory, which refuses a frozen shard.
 func (g *Group) DiscardHistory(ctx context.Context) error {
 	t := g.role.Leadership()
 	if t == nil || !t.Ready() {
