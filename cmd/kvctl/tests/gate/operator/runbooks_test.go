@@ -63,6 +63,7 @@ func TestTheRunbookFindsTheCauseOfAFullQuota(t *testing.T) {
 func TestTheRunbookRebuildsADivergedReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := operate(t, nodetest.Start(t, nodetest.Options{Shards: 1}))
+		o.expect(exit.OK, "put other v") // the manual's output has several keys
 		replica := o.ForkN1(t, false).Replica
 		time.Sleep(5 * time.Second)
 		o.printsBlock("divergence-status-diverged", exit.OK, "cluster status")
