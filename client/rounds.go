@@ -21,7 +21,7 @@ type rounds struct {
 	explanation       *Explanation // of the commits; it may be nil
 	// seen has the highest shard versions of its reads. Its slices never change.
 	seen []versionRange
-	// expirations are those of the current run, or nil if it cannot write.
+	// expirations are those of the current run, or nil outside of transactions.
 	expirations *firstExpirations
 	// outlivedKeys is set once a commit has probably failed because a scanned key had expired.
 	outlivedKeys bool

@@ -41,9 +41,10 @@ type scanConfig struct {
 	keep       kvv1.Keep
 	avoid      []*conn // nodes that could keep no snapshot for an earlier try
 
-	expiredBy      uint64            // the shard time by which it hides expired keys, unless that is the present
-	removesExpired bool              // see scan_expired.go
-	expirations    *firstExpirations // nil if no commit can depend on the scan
+	expiredBy      uint64             // the shard time by which it hides expired keys, unless that is the present
+	removesExpired bool               // see scan_expired.go
+	expirations    *firstExpirations  // nil if no commit or later read can depend on the scan
+	showsFrom      []*kvv1.ArcVersion // the expirations of the run's earlier reads
 }
 
 type scanOption func(c *scanConfig)

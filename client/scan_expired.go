@@ -16,6 +16,8 @@ import (
 //   - The commit names the first expirations of the keys that its scans have seen, and fails from then on.
 //   - The scan of a transaction that may write removes the keys that it hides, as a get does. That also fails the
 //     commits which know only the history.
+//
+// A scan also sends the first expirations of its run, so that it hides no key that an earlier read has seen (RG9).
 
 // errRemovedExpired ends a try that has returned nothing yet, and whose range it has just changed itself.
 var errRemovedExpired = errors.New("the scan has removed expired keys")
@@ -68,7 +70,13 @@ func (e *firstExpirations) forPageOf(keys Keys) *firstExpirations {
 }
 
 func (e *firstExpirations) note(page []*kvv1.ArcVersion) {
-	if e == nil || len(page) == 0 {
+	for _, first := range page {
+		e.add(shardmap.Arc{From: shardmap.Slot(first.GetArc().GetFrom()), To: shardmap.Slot(first.GetArc().GetTo())}, first.GetVersion())
+	}
+}
+
+func (e *firstExpirations) add(slots shardmap.Arc, time uint64) {
+	if e == nil {
 		return
 	}
 	e.mu.Lock()
@@ -76,10 +84,12 @@ func (e *firstExpirations) note(page []*kvv1.ArcVersion) {
 	if e.times == nil {
 		e.times = make(map[shardmap.Arc]uint64)
 	}
-	for _, first := range page {
-		slots := shardmap.Arc{From: shardmap.Slot(first.GetArc().GetFrom()), To: shardmap.Slot(first.GetArc().GetTo())}
-		e.times[slots] = min(cmp.Or(e.times[slots], first.GetVersion()), first.GetVersion())
-	}
+	e.times[slots] = min(cmp.Or(e.times[slots], time), time)
+}
+
+// reachedBy reports whether any of the times is at most this one, whatever its shard.
+func (e *firstExpirations) reachedBy(time uint64) bool {
+	return slices.ContainsFunc(e.proto(), func(first *kvv1.ArcVersion) bool { return first.Version <= time })
 }
 
 func (e *firstExpirations) reset() {
@@ -101,4 +111,17 @@ func (e *firstExpirations) proto() (pb []*kvv1.ArcVersion) {
 		pb = append(pb, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(slots.From), To: uint32(slots.To)}, Version: time})
 	}
 	return pb
+}
+
+// noteExpiration takes the result of a get. The key of a lock does not count, because it is renewed.
+func (tx *Tx) noteExpiration(item Item) {
+	if item.Expires.IsZero() || tx.terms.isLockKey(item.Key) {
+		return
+	}
+	slot := slotOf(item.Key)
+	slots := shardmap.Arc{From: slot, To: slot + 1}
+	if route := tx.rounds.client.topology.lookup(slot); route != nil { // so that the list stays short
+		slots = route.record.Arc
+	}
+	tx.rounds.expirations.add(slots, uint64(item.Expires.UnixMicro()))
 }

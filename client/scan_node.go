@@ -116,6 +116,7 @@ func (src *scanSource) nodeRequest() *kvv1.NodeScanRequest {
 		ForCheck: s.forCheck, CheckNow: src.wantsNodeCheck(), Slots: arcsToProto(src.slots), Snapshot: src.snapshot,
 	}
 	req.ExpiredByUs, req.ListExpired = cmp.Or(s.expiredBy, math.MaxUint64), s.removesExpired
+	req.FirstExpirations = s.showsFrom
 	if src.started && s.forCheck {
 		req.ExpiredByUs = cmp.Or(s.expiredBy, s.position.expiredBy)
 	}

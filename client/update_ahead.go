@@ -273,6 +273,9 @@ func (a *aheadScan) fetch(ctx context.Context, r *rounds, size *atomic.Int64) {
 func (tx *Tx) reconcileAhead(ctx context.Context, a *readAhead, items []Item) bool {
 	var scans []txScan
 	for _, s := range a.scans {
+		if len(a.scans) > 1 && tx.rounds.expirations.reachedBy(s.position.expiredBy) { // it may hide what another shows
+			return false
+		}
 		read := scanOf(s.shape.keys, s.position)
 		if !s.complete {
 			read.keys = s.shape.tree.upTo(read.keys, s.items[len(s.items)-1].Key, s.shape.reverse)

@@ -56,9 +56,7 @@ func (call *txCall) init(ctx context.Context, c *Client, v verb, t *trace, opts 
 	}
 	slices.SortFunc(call.locks, func(a, b Compare) int { return cmp.Compare(a.key, b.key) })
 	call.rounds = rounds{client: c, verb: v, trace: t, session: asked.session, explanation: asked.explanation}
-	if v != verbView {
-		call.expirations = new(firstExpirations)
-	}
+	call.expirations = new(firstExpirations)
 	call.identity, call.began = asked.identity, c.now()
 	return c.awaitMap(ctx, v)
 }

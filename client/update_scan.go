@@ -159,6 +159,7 @@ func (tx *Tx) configureScan(c *scanConfig, keys Keys) {
 	}
 	c.inTx, c.consistent = true, true
 	c.removesExpired, c.expirations = tx.rounds.verb != verbView, tx.rounds.expirations
+	c.showsFrom = tx.rounds.expirations.proto()
 	if tx.moment != nil && tx.momentHasSlots(keys) { // addScan refuses other keys
 		c.readFrom(tx.moment.token)
 	}

@@ -146,6 +146,7 @@ func (tx *Tx) fetch(keys []string) error {
 	}
 	for _, it := range items {
 		tx.reads[it.Key] = it
+		tx.noteExpiration(it)
 	}
 	for _, key := range keys {
 		if op := tx.adds(key); op != nil {

@@ -57,6 +57,12 @@ var ranges = []Mutant{
 		Suite: []string{"expiring-ranges"},
 	},
 	{
+		Name:  "later-scan-hides-a-seen-key",
+		Bug:   "A scan misses a key that an earlier read of its run has seen (RG9).",
+		Edits: []Edit{{File: "client/scan_node.go", Old: "req.FirstExpirations = s.showsFrom", New: "_ = s.showsFrom"}},
+		Suite: []string{"expiring-ranges"},
+	},
+	{
 		Name:  "script-omits-expirations",
 		Bug:   "A script commits on a key that a reader has seen expired (EV1).",
 		Edits: []Edit{{File: "node/ports/resp/survey.go", Old: "r.FirstExpirations = ", New: "_ = "}},

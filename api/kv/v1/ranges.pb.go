@@ -152,6 +152,9 @@ type NodeScanRequest struct {
 	ExpiredByUs uint64 `protobuf:"fixed64,29,opt,name=expired_by_us,json=expiredByUs,proto3" json:"expired_by_us,omitempty"`
 	// Asks for NodeScanPage.expired.
 	ListExpired bool `protobuf:"varint,30,opt,name=list_expired,json=listExpired,proto3" json:"list_expired,omitempty"`
+	// The first expirations of a transaction's earlier reads, in any order. A shard shows the keys that expire at
+	// its time or later until they are removed, so that the scan agrees with those reads.
+	FirstExpirations []*ArcVersion `protobuf:"bytes,31,rep,name=first_expirations,json=firstExpirations,proto3" json:"first_expirations,omitempty"`
 	// As in ScanRequest.
 	AnyType       bool `protobuf:"varint,75,opt,name=any_type,json=anyType,proto3" json:"any_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -403,6 +406,13 @@ func (x *NodeScanRequest) GetListExpired() bool {
 		return x.ListExpired
 	}
 	return false
+}
+
+func (x *NodeScanRequest) GetFirstExpirations() []*ArcVersion {
+	if x != nil {
+		return x.FirstExpirations
+	}
+	return nil
 }
 
 func (x *NodeScanRequest) GetAnyType() bool {
@@ -787,7 +797,7 @@ var File_kv_v1_ranges_proto protoreflect.FileDescriptor
 
 const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\n" +
-	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\x88\b\n" +
+	"\x12kv/v1/ranges.proto\x12\x05kv.v1\x1a\x12kv/v1/checks.proto\x1a\x0ekv/v1/kv.proto\"\xc8\b\n" +
 	"\x0fNodeScanRequest\x12 \n" +
 	"\x05slots\x18\x01 \x03(\v2\n" +
 	".kv.v1.ArcR\x05slots\x12\x12\n" +
@@ -827,7 +837,8 @@ const file_kv_v1_ranges_proto_rawDesc = "" +
 	"\belements\x18\x1b \x01(\bR\belements\x12,\n" +
 	"\asumming\x18\x1c \x01(\v2\x12.kv.v1.ScanSummingR\asumming\x12\"\n" +
 	"\rexpired_by_us\x18\x1d \x01(\x06R\vexpiredByUs\x12!\n" +
-	"\flist_expired\x18\x1e \x01(\bR\vlistExpired\x12\x19\n" +
+	"\flist_expired\x18\x1e \x01(\bR\vlistExpired\x12>\n" +
+	"\x11first_expirations\x18\x1f \x03(\v2\x11.kv.v1.ArcVersionR\x10firstExpirations\x12\x19\n" +
 	"\bany_type\x18K \x01(\bR\aanyType\"\x93\x05\n" +
 	"\fNodeScanPage\x12*\n" +
 	"\x06served\x18\x01 \x01(\v2\x12.kv.v1.ServedSlotsR\x06served\x12-\n" +
@@ -910,24 +921,25 @@ var file_kv_v1_ranges_proto_depIdxs = []int32{
 	7,  // 2: kv.v1.NodeScanRequest.min_versions:type_name -> kv.v1.ArcVersion
 	0,  // 3: kv.v1.NodeScanRequest.keep:type_name -> kv.v1.Keep
 	8,  // 4: kv.v1.NodeScanRequest.summing:type_name -> kv.v1.ScanSumming
-	3,  // 5: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
-	4,  // 6: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
-	9,  // 7: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
-	10, // 8: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
-	11, // 9: kv.v1.NodeScanPage.sums:type_name -> kv.v1.ScanSum
-	7,  // 10: kv.v1.NodeScanPage.first_expirations:type_name -> kv.v1.ArcVersion
-	12, // 11: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
-	5,  // 12: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
-	13, // 13: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
-	14, // 14: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
-	15, // 15: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
-	1,  // 16: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
-	2,  // 17: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
-	17, // [17:18] is the sub-list for method output_type
-	16, // [16:17] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	7,  // 5: kv.v1.NodeScanRequest.first_expirations:type_name -> kv.v1.ArcVersion
+	3,  // 6: kv.v1.NodeScanPage.served:type_name -> kv.v1.ServedSlots
+	4,  // 7: kv.v1.NodeScanPage.refused:type_name -> kv.v1.RefusedSlots
+	9,  // 8: kv.v1.NodeScanPage.items:type_name -> kv.v1.ScanItem
+	10, // 9: kv.v1.NodeScanPage.check:type_name -> kv.v1.CheckResponse
+	11, // 10: kv.v1.NodeScanPage.sums:type_name -> kv.v1.ScanSum
+	7,  // 11: kv.v1.NodeScanPage.first_expirations:type_name -> kv.v1.ArcVersion
+	12, // 12: kv.v1.ServedSlots.served_by:type_name -> kv.v1.ServedBy
+	5,  // 13: kv.v1.RefusedSlots.slots:type_name -> kv.v1.Arc
+	13, // 14: kv.v1.RefusedSlots.error:type_name -> kv.v1.Error
+	14, // 15: kv.v1.RefusedSlots.record:type_name -> kv.v1.ShardRecord
+	15, // 16: kv.v1.RefusedSlots.leader:type_name -> kv.v1.LeaderHint
+	1,  // 17: kv.v1.Ranges.Scan:input_type -> kv.v1.NodeScanRequest
+	2,  // 18: kv.v1.Ranges.Scan:output_type -> kv.v1.NodeScanPage
+	18, // [18:19] is the sub-list for method output_type
+	17, // [17:18] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_ranges_proto_init() }

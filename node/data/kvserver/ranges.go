@@ -169,7 +169,7 @@ func (n *nodeScan) pager(view NodeView, page *kvv1.NodeScanPage) (*pager, error)
 	page.BySlot, page.OneMoment = n.spec.Order == scan.BySlot, info.OneMoment
 	n.call.server.load.reportScan(page)
 	p := &pager{call: n.call, from: n.spec.From, to: n.spec.To}
-	p.held = arcOverhead * (len(n.read.Slots) + len(n.read.MinVersions) + len(info.Parts) + len(page.Refused))
+	p.held = arcOverhead * (len(n.read.Slots) + len(n.read.MinVersions) + len(n.read.FirstExpirations) + len(info.Parts) + len(page.Refused))
 	p.inView = func(fn func() error) error { return view.Use(func(scan.NodeCursors) error { return fn() }) }
 	p.send = func(from *scan.Page) error {
 		message, cost := page, p.scan.Cost()
@@ -245,6 +245,13 @@ func nodeReadSpec(r *kvv1.NodeScanRequest) (read replica.NodeReadSpec, err error
 	}
 	read.ReadSpec = readSpec(r.GetLevel(), 0, r.GetMaxAgeUs(), false)
 	read.ExpiredBy = r.GetExpiredByUs()
+	for _, first := range r.GetFirstExpirations() {
+		slots, err := slotsOf(first.GetArc())
+		if err != nil {
+			return read, err
+		}
+		read.FirstExpirations = append(read.FirstExpirations, replica.ArcVersion{Arc: slots, Version: first.GetVersion()})
+	}
 	if r.GetForCheck() { // a client that sends no time would not have the hidden keys removed before it commits (EV1)
 		read.ExpiredBy = max(read.ExpiredBy, 1)
 	}

@@ -19,6 +19,8 @@ type NodeReadSpec struct {
 	MinVersions []ArcVersion
 	// ExpiredBy, if it is not 0, is the latest shard time by which the view may hide expired keys.
 	ExpiredBy uint64
+	// FirstExpirations have shard times that the view of an overlapping shard must not reach. They need no order.
+	FirstExpirations []ArcVersion
 	// Moment asks for NodeViewInfo.OneMoment about these stored keys. It requires the linearizable level.
 	Moment *KeyRange
 	// SkipLocks keeps a linearizable view from waiting for transactions, whose locks the caller has noted.

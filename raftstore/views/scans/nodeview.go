@@ -102,7 +102,7 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share, newIte
 		sh := &shares[i]
 		sh.mark = sh.group.Applied().Mark()
 		if sh.err == nil {
-			v.noteExpiry(sh, spec.ExpiredBy)
+			v.noteExpiry(sh, spec)
 		}
 	}
 	mark := v.engine.Index().Mark()
@@ -124,15 +124,20 @@ func (v *NodeView) openLocked(spec *replica.NodeReadSpec, shares []share, newIte
 }
 
 // noteExpiry decides which of a replica's keys count as expired in the view that is about to be opened.
-func (v *NodeView) noteExpiry(sh *share, expiredBy uint64) {
+func (v *NodeView) noteExpiry(sh *share, spec *replica.NodeReadSpec) {
 	var locked map[string]bool
 	if sh.now, locked = sh.group.Applied().ScanExpiry(sh.now); v.info.Locked == nil {
 		v.info.Locked = locked
 	} else {
 		maps.Copy(v.info.Locked, locked)
 	}
-	if expiredBy != 0 {
-		sh.now = min(sh.now, expiredBy)
+	if spec.ExpiredBy != 0 {
+		sh.now = min(sh.now, spec.ExpiredBy)
+	}
+	for _, first := range spec.FirstExpirations {
+		if first.Arc.Overlaps(sh.arc) && first.Version != 0 {
+			sh.now = min(sh.now, first.Version-1)
+		}
 	}
 }
 

@@ -413,6 +413,35 @@ func TestEV1_NoTransactionCommitsOnAKeyThatAReaderHasMissed(t *testing.T) {
 	})
 }
 
+func TestEV1_AScanAgreesWithTheEarlierReadsOfItsRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
+		for name, sees := range map[string]func(*client.Tx) bool{
+			"get": func(tx *client.Tx) bool {
+				_, err := tx.Get("d/a")
+				return err == nil
+			},
+			"scan": func(tx *client.Tx) bool { return countIn(tx) == 1 },
+		} {
+			for range 3 { // the removal may come first by chance
+				putExpiring(app, "d/a", 70*time.Millisecond)
+				err := app.View(ctx, func(tx *client.Tx) error {
+					saw := sees(tx)
+					time.Sleep(71 * time.Millisecond)
+					n, err := tx.Count(busyDir)
+					if err == nil && saw != (n == 1) {
+						t.Errorf("the %s has seen the key: %v, but the count is %d", name, saw, n)
+					}
+					return err
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	})
+}
+
 func TestEV1_AKeyThatALoopHasNotReachedMayExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
