@@ -22,13 +22,14 @@ type scan struct {
 	cancel       context.CancelFunc
 	trace        trace
 	keys         Keys
-	position     Token         // the version at which each slot was first read
-	lastProgress *instant      // when any source last got something
-	given        uint64        // items given out, counted or deleted
-	pending      []*scanSource // those of a scan by key that have yet to be read
-	trial        *scan         // the current try of a consistent scan
-	merger                     // of a scan by key
-	snapshot                   // of a consistent scan
+	position     Token          // the version at which each slot was first read
+	lastProgress *instant       // when any source last got something
+	given        uint64         // items given out, counted or deleted
+	pending      []*scanSource  // those of a scan by key that have yet to be read
+	trial        *scan          // the current try of a consistent scan
+	interrupted  map[string]int // how often each collection was left unfinished
+	merger                      // of a scan by key
+	snapshot                    // of a consistent scan
 }
 
 // newScan begins a scan, which its caller ends, even if there is an error.

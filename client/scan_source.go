@@ -1,7 +1,9 @@
 package client
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -12,6 +14,10 @@ import (
 
 // errStop ends a scan whose loop wants nothing more.
 var errStop = errors.New("stop")
+
+// maxCollectionRepeats bounds how often a collection is read from its start. Its pages count as progress, so
+// no timeout would end a scan that always fails in the same place.
+const maxCollectionRepeats = 10
 
 // scanSource is one source of a scan that merges them. It reads the slots of any number of shards through
 // Ranges.Scan, from a node that has replicas of all of them. If one stream can no longer read all its
@@ -27,6 +33,7 @@ type scanSource struct {
 	spread     spreadAttempt
 	tried      []*conn // nodes that have failed to serve the share since the last page
 	overloaded bool    // a node refused it as overloaded, since the last page
+	within     string  // the collection inside which its last page has ended, or ""
 	snapshot   uint64  // the kept one on the share's node, or 0
 	pin        *pin    // while it waits for a node that no other can simply replace
 
@@ -179,6 +186,9 @@ func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error
 	if cause == errNoSlotOrder {
 		return cause
 	}
+	if err := src.noteInterruption(cause); err != nil {
+		return err
+	}
 	if src.settleSpread(false) {
 		return nil
 	}
@@ -206,8 +216,33 @@ func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error
 	return nil
 }
 
+// noteInterruption counts a failure inside a collection for the whole scan, since another source may take over.
+func (src *scanSource) noteInterruption(cause error) error {
+	s, key := src.scan, src.within
+	if key == "" {
+		return nil
+	}
+	src.within = ""
+	if s.interrupted == nil {
+		s.interrupted = make(map[string]int)
+	}
+	s.interrupted[key]++
+	if s.interrupted[key] <= maxCollectionRepeats {
+		return nil
+	}
+	return &Error{Op: s.verb.String(), Key: key, Kind: ErrUnavailable, Err: fmt.Errorf(
+		"reading the collection was interrupted %d times; look at the nodes with kvctl cluster status, and retry; the last failure: %v",
+		s.interrupted[key], cause)}
+}
+
 // accept takes in a page.
 func (src *scanSource) accept(p *kvv1.NodeScanPage) {
+	if n := len(p.GetItems()); n > 0 && src.scan.elements {
+		src.within = ""
+		if key := p.Items[n-1].GetKey(); !bytes.Equal(key, p.GetLast()) {
+			src.within = string(key)
+		}
+	}
 	src.advance(p.GetLast(), p.GetSeeks(), p.GetExamined())
 	src.overloaded, src.tried = false, nil
 	src.items, src.completeItems = p.GetItems(), len(p.GetItems())

@@ -31,6 +31,7 @@ type pager struct {
 	held     int  // bytes that the call holds beside the scan and its page
 	anyType  bool // the client will not take a collection for an empty string
 	done     bool
+	within   bool          // the last page has ended inside a collection
 	rest     *scan.Page    // an item that did not fit in the previous page
 	turns    chan struct{} // a semaphore for making pages, once the scan has given up its place
 }
@@ -108,6 +109,14 @@ func (p *pager) deliver(page *scan.Page) error {
 	if p.rest != nil {
 		held += p.rest.Bytes
 	}
+	// A refused scan resumes at the start of its collection, where the same page would be refused again. So
+	// such a page may be as large as the first of a call.
+	if p.within {
+		if err := p.call.setMemory(0); err != nil {
+			return err
+		}
+	}
+	p.within = len(page.Within) > 0
 	if err := p.call.setMemory(held + page.Bytes); err != nil {
 		return err
 	}
