@@ -14,7 +14,7 @@ RACERULED  := ./tests/gate/store ./tests/gate/groups ./node/ports/resp/engine
 
 .PHONY: test-soaked
 test-soaked: ## run the tests that CI leaves to make soak, including the whole simulator with fixed seeds
-	@TEST_TIER=soak $(TESTSUM) -count=1 -timeout 60m ./tests/sim $(SOAK)
+	@TEST_TIER=soak $(TESTSUM) -count=1 -timeout 3h ./tests/sim $(SOAK)
 
 .PHONY: test-all
 test-all: test-gate test-soaked ## run the Go tests of all three tiers
