@@ -87,7 +87,7 @@ type directory struct {
 // scanned is the range of a scan whose token is in use.
 type scanned struct {
 	keys    *history.Range
-	touched bool // an absent key was deleted, which Unchanged may take for a change
+	touched bool // an absent key was deleted, or may still be removed, which Unchanged may take for a change
 }
 
 // file is the state of a key. The zero value is an absent key.
@@ -95,6 +95,9 @@ type file struct {
 	value   string
 	expires bool
 }
+
+// expired is an absent key whose removal, which is a write of its own, may come at any time.
+var expired = file{expires: true}
 
 func (d directory) clone() directory { return directory{maps.Clone(d.files), maps.Clone(d.unchanged)} }
 
@@ -115,12 +118,12 @@ func (d directory) step(op *history.Op) (next []any) {
 func (d directory) expirations() []directory {
 	all := []directory{d.clone()}
 	for key, f := range d.files {
-		if !f.expires {
+		if !f.expires || f == expired {
 			continue
 		}
 		for _, with := range all {
 			without := with.clone()
-			without.set(key, file{})
+			without.set(key, expired)
 			all = append(all, without)
 		}
 	}
@@ -137,13 +140,13 @@ func (d directory) apply(l history.Leaf) bool {
 	case history.Add:
 		was := d.files[l.Key]
 		n, err := strconv.ParseInt(cmp.Or(was.value, "0"), 10, 64)
-		d.set(l.Key, file{strconv.FormatInt(n+l.Delta, 10), was.expires})
+		d.set(l.Key, file{strconv.FormatInt(n+l.Delta, 10), was.expires && was != expired})
 		return err == nil
 	case history.Get:
 		return d.files[l.Key].value == l.Value
 	case history.Scan:
 		if r.Token != "" {
-			d.unchanged[r.Token] = scanned{keys: r}
+			d.unchanged[r.Token] = scanned{keys: r, touched: d.awaitsRemoval(r)}
 		}
 		return slices.Equal(d.list(r), r.Items)
 	case history.Count:
@@ -164,21 +167,30 @@ func (d directory) set(key string, f file) {
 	for token, s := range d.unchanged {
 		switch {
 		case !s.keys.Contains(key):
-		case d.files[key] == f:
+		case d.files[key].value == "" && f.value == "":
 			d.unchanged[token] = scanned{s.keys, true}
 		default:
 			delete(d.unchanged, token)
 		}
 	}
-	if d.files[key] = f; f.value == "" {
+	if d.files[key] = f; f == (file{}) {
 		delete(d.files, key)
 	}
+}
+
+func (d directory) awaitsRemoval(r *history.Range) bool {
+	for key, f := range d.files {
+		if f == expired && r.Contains(key) {
+			return true
+		}
+	}
+	return false
 }
 
 // list returns what a scan must return.
 func (d directory) list(r *history.Range) (items []history.Item) {
 	for key, f := range ordered(d.files) {
-		if !r.Contains(key) {
+		if !r.Contains(key) || f == expired {
 			continue
 		}
 		item := history.Item{Key: key}

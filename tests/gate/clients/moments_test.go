@@ -413,6 +413,31 @@ func TestEV1_NoTransactionCommitsOnAKeyThatAReaderHasMissed(t *testing.T) {
 	})
 }
 
+// The checker of the simulator's directories allows this outcome.
+func TestTheRemovalOfAKeyThatAScanHasHiddenIsAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		app := openApplication(t, nodetest.Start(t, nodetest.Options{}))
+		for range 3 { // the removal may come first by chance
+			putExpiring(app, "d/a", 70*time.Millisecond)
+			time.Sleep(71 * time.Millisecond)
+			var report client.ScanReport
+			if n, err := app.Count(t.Context(), busyDir, client.WithReport(&report)); n != 0 || err != nil {
+				t.Fatalf("counted %d: %v", n, err)
+			}
+			time.Sleep(2 * time.Second)
+			txn := app.Txn().If(client.Unchanged(busyDir, report.Token())).Then(client.OpPut("data", nil))
+			result, err := txn.Commit(t.Context(), client.CrossSlot())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !result.Succeeded {
+				return
+			}
+		}
+		t.Error("no removal has counted as a change")
+	})
+}
+
 func TestEV1_AScanAgreesWithTheEarlierReadsOfItsRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		app, ctx := openApplication(t, nodetest.Start(t, nodetest.Options{})), t.Context()
