@@ -193,7 +193,8 @@ func TestKN1_ASlowSubscriberIsDisconnectedAlone(t *testing.T) {
 		if keys, _, disconnected := quick.read(); keys != rounds*count || disconnected {
 			t.Errorf("the other subscriber heard of %d keys; disconnected: %t", keys, disconnected)
 		}
-		w.want(setClasses, "OK") // The watch has a buffer too.
+		w.want(setClasses, "OK")    // The watch has a buffer too.
+		time.Sleep(2 * time.Second) // Its stream stays open for a second, in case another watch follows.
 		c.wantNoMemoryHeld()
 	})
 }
