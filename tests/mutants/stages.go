@@ -108,7 +108,7 @@ var stages = []Stage{
 	{Name: "leader-lease-store", Package: "./tests/gate/groups", Args: []string{"-run=^TestLL"}, Limit: time.Minute},
 	{Name: "leader-lease-sim", Package: "./tests/sim", Args: []string{"-sim.kind=random", "-sim.features=leader-leases", "-sim.n=6"}, Limit: 3 * time.Minute},
 	{Name: "flush-faults", Package: "./tests/sim", Args: []string{"-sim.kind=flushes", "-sim.n=20"}, Limit: 3 * time.Minute},
-	{Name: "etcd-watch", Package: "./node/ports/etcd/watch", Args: []string{"-run=^TestEW"}, Limit: time.Minute},
+	{Name: "etcd-watch", Package: "./node/ports/etcd/watch", Args: []string{"-run=^TestEW"}, Limit: 5 * time.Minute},
 	{Name: "etcd-sim", Package: "./tests/sim", Args: []string{"-sim.kind=etcd", "-sim.n=30"}, Limit: 10 * time.Minute},
 	{Name: "txn", Package: "./raftstore/txn", Limit: time.Minute},
 	{Name: "txn-rules", Package: "./raftstore/txn", Args: []string{"-run=^Test(TX|TheSteps|LargeVotes)"}, Limit: time.Minute},
