@@ -156,6 +156,18 @@ func TestRS3_AnIdempotencyKeyOfAnotherOwnerIsNoReuse(t *testing.T) {
 	}
 }
 
+// Cluster version 5 derived the fingerprint of an idempotency key differently.
+func TestP3_ARetryWithAnIdempotencyKeyMayHaveAnotherFingerprint(t *testing.T) {
+	first := use{0, 0}.op(true)
+	retry := first
+	retry.Request.Fingerprint++
+	l := newListShard(t)
+	l.at(1000, first)
+	if got := l.at(1001, retry)[0]; got.Verdict != Applied || !got.Repeated {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestRS6_AMeasuredRetryWithAFingerprintGetsItsStoredReply(t *testing.T) {
 	l := newListShard(t)
 	l.at(1, onList("rpush", make([]byte, 2*maxDetail)))

@@ -2,8 +2,9 @@ package clients
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
-	"strings"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,11 +21,16 @@ import (
 // watch from before it gets every change once, and in order per key.
 func (a application) writeBacklog() (verify func()) {
 	const keys, rounds = 8, 6
-	value := func(round int) string { return strings.Repeat("x", (rounds-1-round)*3400) }
+	value := func(key string, round int) string { // random, because the history is compressed
+		text := make([]byte, (rounds-1-round)*3400)
+		_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, key, round))).Read(text) // it never fails
+		return string(text)
+	}
 	a.put("first", "1")
 	_, token := a.scan()
 	for i := range keys * rounds {
-		a.put(fmt.Sprint("backlog/", i%keys), value(i/keys))
+		key := fmt.Sprint("backlog/", i%keys)
+		a.put(key, value(key, i/keys))
 	}
 	return func() {
 		a.t.Helper()
@@ -36,7 +42,7 @@ func (a application) writeBacklog() (verify func()) {
 				a.t.Fatalf("after %d changes: %v", total, err)
 			}
 			for _, e := range ch.Events {
-				if string(e.Value) != value(seen[e.Key]) {
+				if string(e.Value) != value(e.Key, seen[e.Key]) {
 					a.t.Fatalf("change %d of %s has %d bytes", seen[e.Key], e.Key, len(e.Value))
 				}
 				seen[e.Key]++

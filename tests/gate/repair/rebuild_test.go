@@ -3,7 +3,10 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,8 +75,39 @@ func TestL7_ADivergedReplicaStopsAndIsKeptUntilItIsRebuilt(t *testing.T) {
 	})
 }
 
-// The probes are emptied, so that only the guard of the log can notice the fork.
+// A request without a probe is changed to replace the last applied entry, so only the guard of the log can notice.
 func TestL7_AnAppliedEntryIsNeverDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var victim atomic.Pointer[shardmap.NodeID]
+		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, Intercept: func(int) transport.Intercept {
+			return func(to shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
+				if id := victim.Load(); id != nil && *id == to && m.Group == 2 && len(m.GetAppend().GetEntries()) > 0 {
+					victim.Store(nil)
+					m = proto.CloneOf(m)
+					m.Append.Entries = []*peerv1.Entry{{Index: m.Append.PrevIndex, Term: m.Append.Term + 1}}
+					m.Append.PrevIndex--
+				}
+				send(m)
+			}
+		}})
+		leader := c.Leader(2)
+		follower := c.Servers[(leader.Index+1)%3]
+		kv := c.Client(t, leader.Index)
+		kv.MustPut("k", "before")
+		kv.MustPut("k", "applied")
+		time.Sleep(time.Second)
+		victim.Store(new(follower.Node().Self().ID))
+		kv.MustPut("k", "after")
+		time.Sleep(time.Second)
+		quarantined := follower.Node().Store().Quarantined()
+		if len(quarantined) != 1 || !strings.Contains(fmt.Sprint(quarantined[0]), "the leader replaces it") {
+			t.Errorf("quarantined: %+v", quarantined)
+		}
+	})
+}
+
+// The probes are emptied, so that only the entries of a request can show the fork.
+func TestL7_TheEntriesOfARequestAreComparedToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, Intercept: func(int) transport.Intercept {
 			return func(_ shardmap.NodeID, m *peerv1.Message, send func(*peerv1.Message)) {
