@@ -79,7 +79,6 @@ func (r *runner) openMoment(ctx context.Context) error {
 	}
 	o := opening{client: r.client, verb: r.verb, session: r.session, ranges: reads, slots: r.slots, window: true}
 	includesUnread := slotCount(r.slots) > slotsRead
-	r.notKept, r.unreadErr = nil, nil
 	for failures := 0; ; failures++ {
 		if failures >= failuresBeforeHold {
 			if err := r.awaitHold(ctx, reads); err != nil {
@@ -88,6 +87,9 @@ func (r *runner) openMoment(ctx context.Context) error {
 		}
 		err := r.tryMoment(ctx, &o, includesUnread)
 		r.hold.releaseIfGranted()
+		if ctx.Err() == nil { // an attempt that the call's end has interrupted does not explain the failure
+			r.notKept, r.unreadErr = nil, nil
+		}
 		notKept, refused := errors.AsType[*notKeptError](err)
 		switch {
 		case errors.Is(err, errRangeChanged):

@@ -259,6 +259,38 @@ func TestRG6_AViewOpensSnapshotsAgainAfterAFailure(t *testing.T) {
 	}
 }
 
+// The call's time ends during an attempt to open snapshots, after an earlier attempt has failed.
+func TestRG6_AViewThatTimesOutWhileOpeningSnapshotsReportsTheEarlierFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, nodetest.Options{Nodes: 1, Shards: 7})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		runs, attempts := 0, 0
+		app := openApplication(t, c, client.WithDialOptions(grpc.WithChainUnaryInterceptor(
+			func(attempt context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+				if check, _ := req.(*kvv1.CheckRequest); check.GetWindowSlots() != nil && runs >= 3 {
+					if attempts++; attempts > 1 {
+						<-ctx.Done()
+					}
+					<-attempt.Done()
+				}
+				return call(attempt, method, req, reply, cc, opts...)
+			})))
+		err := app.View(ctx, func(tx *client.Tx) error {
+			runs++
+			_, _ = tx.Get(c.KeyOf(2)) // View reports any error but ErrNotFound
+			app.put(c.KeyOf(2), fmt.Sprint(runs))
+			app.put(c.KeyOf(shardmap.ShardID(3+runs%5)), "")
+			time.Sleep(2 * time.Second)
+			_, _ = tx.Get(c.KeyOf(shardmap.ShardID(3 + runs%5)))
+			return nil
+		})
+		if !errors.Is(err, client.ErrConflict) || !strings.Contains(err.Error(), "could not be opened") {
+			t.Errorf("after %d runs and %d attempts: %v", runs, attempts, err)
+		}
+	})
+}
+
 func readerRole(name string) *adminv1.AccessRole {
 	return &adminv1.AccessRole{Name: name, Rules: []*adminv1.AccessRule{{Prefix: []byte("d/"), Read: true}}}
 }
