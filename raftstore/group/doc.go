@@ -44,6 +44,8 @@
 //   - S3 (see package logstore): a vote is two writes (upstream #661), which logstore makes one.
 //   - S4: VerifyLeader counts answers to requests that were sent before the call. Neither it nor
 //     Barrier nor Raft's lease is used.
+//   - S8: it sends a promotion before it counts the learner as a voter, and ignores an acknowledgment that
+//     arrives in between. An empty entry follows each promotion, so that the new voter acknowledges again.
 //
 // Raft also has states that it cannot leave. The transport therefore offers no pipeline and holds
 // appends back while a follower does not respond, and no future is waited for. Package watchdog covers

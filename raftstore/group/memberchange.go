@@ -11,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/group/applied"
 	"github.com/ringfort/ringfort/raftstore/group/role"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -234,6 +235,9 @@ func (g *Group) askForChange(c MemberChange, on *applied.State) {
 	case c.Promote != 0:
 		id, address := server(c.Promote)
 		g.role.Raft().AddVoter(id, address, index, limit)
+		// The new voter may have to acknowledge another entry before the promotion can commit (S8).
+		// This one belongs to no term, so it changes nothing.
+		g.role.Raft().Apply(new(state.Entry).AppendTo(nil), 0)
 	default:
 		id, _ := server(c.Remove)
 		g.role.Raft().RemoveServer(id, index, limit)

@@ -187,6 +187,16 @@ var membership = []Mutant{
 		Suite: []string{"learners"},
 	},
 	{
+		Name: "promotion-never-commits",
+		Bug:  "Raft ignores a learner's early acknowledgment of its own promotion, and an idle shard that needs its vote commits nothing more (rule S8).",
+		Edits: []Edit{{
+			File: "raftstore/group/memberchange.go",
+			Old:  "g.role.Raft().Apply(new(state.Entry).AppendTo(nil), 0)",
+			New:  "_ = new(state.Entry)",
+		}},
+		Suite: []string{"learners"},
+	},
+	{
 		Name: "late-order-obeyed",
 		Bug:  "A controller that was paused changes other members than those that it has planned on (rule F2).",
 		Edits: []Edit{{

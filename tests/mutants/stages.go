@@ -51,7 +51,7 @@ var stages = []Stage{
 	{Name: "relays", Package: "./node/data/kvserver", Args: []string{"-run=^TestHN"}, Limit: time.Minute},
 	{Name: "claims", Package: "./tests/gate/store", Args: []string{"-run=ForeignLog|SlotsAreKept|BootChecks|AShardIsSplit"}, Limit: time.Minute,
 		Also: []string{"./raftstore/storage"}},
-	{Name: "learners", Package: "./tests/gate/groups", Args: []string{"-run=TestALearner|ServesNobody|MembersAreRefused|ForTheAdmission"}, Limit: time.Minute,
+	{Name: "learners", Package: "./tests/gate/groups", Args: []string{"-run=TestS8_|TestALearner|ServesNobody|MembersAreRefused|ForTheAdmission"}, Limit: time.Minute,
 		Also: []string{"./tests/gate/store"}},
 	{Name: "transfers", Package: "./tests/gate/groups", Args: []string{"-run=TestTransferTo"}, Limit: time.Minute},
 	{Name: "records", Package: "./raftstore/state", Args: append([]string{"-run=MembersFollow|WrongShard"}, rapid...), Limit: time.Minute},
