@@ -78,6 +78,7 @@ func Start(o Options) (*Load, error) {
 		}
 		l.conns = append(l.conns, conn)
 	}
+	l.log = l.newCursor(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}}, 1) // the workers read it too
 	var working context.Context
 	working, l.stopWork = context.WithCancel(l.ctx)
 	for _, work := range []func(*client){

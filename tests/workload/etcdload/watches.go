@@ -36,7 +36,6 @@ func (l *Load) newCursor(r *pb.WatchCreateRequest, next int64) *cursor {
 }
 
 func (l *Load) startWatchers() {
-	l.log = l.newCursor(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}}, 1)
 	logger := l.newClient(l.ctx)
 	l.watchers.Go(func() { logger.roam([]*cursor{l.log}, 0) })
 	roamer := l.newClient(l.ctx)
