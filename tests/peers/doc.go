@@ -46,7 +46,8 @@
 //   - Redis, appendfsync always, three masters with a replica each: a put is synced on the master and
 //     goes to its replica later, so a failover may lose it; a get may be old after one. Its client
 //     object is a pool with a connection for each concurrent call.
-//   - Ringfort: a put is synced on a majority, a get is linearizable. Six Raft groups, except in the table.
+//   - Ringfort: a put is synced on a majority, a get is linearizable. Six Raft groups, as in a local
+//     cluster. The commands table, namespaces and large use the single one of kvctl cluster init.
 //
 // The floors show what Ringfort's parts cost alone:
 //   - echo: three processes answer Ringfort's frames on gRPC streams and store nothing. A client
