@@ -324,29 +324,32 @@ func TestTwoLostReplicasAreReplaced(t *testing.T) {
 func TestAMoveThatIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Nodes: 7, Shards: 1})
-		// A follower that is created after its leader misses the first entries, and a move then starts late.
-		time.Sleep(time.Second)
 		with, without := c.Holders(2)
 		slices.SortFunc(without, func(a, b *nodetest.Server) int {
 			return len(a.Node().Store().Groups()) - len(b.Node().Store().Groups())
 		})
 		target := without[0] // has nothing else
-		if err := tryMove(t, c, with[0], target, time.Millisecond); err == nil {
-			t.Fatal("the move was done at once")
+		// The controller can create the target's replica, but the shard's leader cannot fill it.
+		controller := c.Leader(shardmap.SystemShard)
+		leader := with[slices.IndexFunc(with, func(s *nodetest.Server) bool { return s != controller })]
+		c.LeadBy(t, 2, leader)
+		c.Network.CutBoth(leader.Index, target.Index)
+		if err := tryMove(t, c, with[0], target, time.Second); err == nil {
+			t.Fatal("the move ended although its target has no data")
 		}
-		time.Sleep(time.Second) // what was sent is done
 		members := func() []shardmap.Replica {
 			g, _ := c.Leader(2).Node().Store().Group(2)
 			return g.Record().Replicas
 		}
 		onTarget := func(r shardmap.Replica) bool { return r.Node == target.Node().Self().ID }
-		if now := members(); !slices.ContainsFunc(now, onTarget) {
-			t.Fatalf("the move was cut short before its target was a member: %v", now)
+		learns := func(r shardmap.Replica) bool { return onTarget(r) && r.Role == shardmap.Learner }
+		if now := members(); !slices.ContainsFunc(now, learns) {
+			t.Fatalf("the target is not a learner: %v", now)
 		}
 		if err := c.RemoveNode(t, target); kverr.KindOf(err) != kverr.Conflict {
 			t.Errorf("a member's node is removed: %v", err)
 		}
-		if _, err := c.Move(t, 2, target, without[1]); err != nil { // the cluster may have finished the first
+		if _, err := c.Move(t, 2, target, without[1]); err != nil {
 			t.Error(err)
 		}
 		now := members()
