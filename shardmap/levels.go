@@ -32,5 +32,5 @@ const (
 	// CursorTimeLevel is needed for the cursor of a page to carry its time, which an older node could not parse.
 	CursorTimeLevel = 9
 	// NewestLevel is the highest that this build knows.
-	NewestLevel = 9
+	NewestLevel = 10
 )

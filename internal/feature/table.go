@@ -17,3 +17,16 @@ var (
 	SuspectQuarantine = row(shardmap.SuspectQuarantineLevel, "stopping a replica that differs from the majority", "operate/divergence.md#diverged-replicas")
 	CompressedHistory = row(shardmap.CompressedHistoryLevel, "compressing the change history", "operate/history.md#set-how-much-is-kept")
 )
+
+// The features of cluster version 10.
+var (
+	NamespaceTerms = row(10, "a Raft term that rises in the responses of etcd namespaces", "develop/etcd.md")
+
+	RemovedNamespaces = row(10, "continuing the revisions of a namespace that is created again", "develop/etcd.md")
+
+	NamespaceQuota = row(10, "storing the setting namespace-quota", "develop/etcd.md")
+
+	SwitchedRequests = row(10, "recognizing a retry after a planned switch to a standby", "operate/disaster-recovery.md")
+
+	ExpiredRanges = row(10, "noticing expirations in a range whose token was passed as text", "develop/ranges.md")
+)
