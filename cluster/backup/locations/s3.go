@@ -202,8 +202,10 @@ func (s *S3) explain(err error) error {
 	}
 	kind := kverr.Internal
 	switch answer.ErrorCode() {
-	case "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
+	case "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken":
 		kind = kverr.Denied
+	case "ExpiredToken":
+		return kverr.New(kverr.Denied, "bucket %s: ExpiredToken: the credentials have expired; replace them, or check that their issuer answers", s.bucket)
 	case "NoSuchBucket":
 		kind = kverr.Invalid
 	case "PermanentRedirect", "AuthorizationHeaderMalformed":

@@ -109,22 +109,27 @@ func configFromVariables(getenv func(string) string, client aws.HTTPClient) (aws
 }
 
 // configFromChain only chooses the provider. Credentials are fetched with the first request, and
-// again when they expire.
+// again before they expire.
 func configFromChain(client aws.HTTPClient) (aws.Config, error) {
 	cfg, err := config.LoadDefaultConfig(context.Background(),
 		config.WithDefaultRegion(defaultRegion), config.WithLogger(logging.Nop{}), config.WithHTTPClient(client),
-		// Renew early, so that no request is signed with credentials that expire on its way.
-		config.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = time.Minute }),
 	)
-	chain := cfg.Credentials
-	cfg.Credentials = aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
-		keys, err := chain.Retrieve(ctx)
-		if err != nil && ctx.Err() == nil {
-			err = &credentialsError{err}
-		}
-		return keys, err
-	})
+	if cache, is := cfg.Credentials.(*aws.CredentialsCache); is {
+		cfg.Credentials = chainCredentials{cache}
+	}
 	return cfg, err
+}
+
+// chainCredentials embeds the cache, because the SDK tells it which credentials the store has rejected.
+type chainCredentials struct{ *aws.CredentialsCache }
+
+// Retrieve implements aws.CredentialsProvider.
+func (c chainCredentials) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	keys, err := c.CredentialsCache.Retrieve(ctx)
+	if err != nil && ctx.Err() == nil {
+		err = &credentialsError{err}
+	}
+	return keys, err
 }
 
 // credentialsError hides its cause from errors.As, so that a metadata service that does not answer

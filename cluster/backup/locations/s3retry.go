@@ -21,7 +21,10 @@ const (
 	objectTimeout = 10 * time.Minute
 	// outlastedOutage is for how long after its first failure a request to an unavailable store is repeated.
 	outlastedOutage = time.Minute
-	// briefAttempts applies to the other failures that the SDK repeats, such as an expired token.
+	// outlastedRenewal replaces that for expired credentials of a role. After a renewal has failed, the SDK
+	// waits up to 90 seconds before the next.
+	outlastedRenewal = 2 * time.Minute
+	// briefAttempts applies to the other failures that the SDK repeats.
 	briefAttempts = 5
 	// maxBackoff is short, so that a primary renews its lease soon after the store has returned.
 	maxBackoff = 2 * time.Second
@@ -63,6 +66,8 @@ func (r *requestRetryer) IsErrorRetryable(err error) bool {
 	r.last = err
 	r.connected = r.connected || statusOf(err) != 0 || isClosedConnection(err)
 	switch {
+	case codeOf(err) == "ExpiredToken" && r.store.renewsCredentials(r.ctx):
+		return time.Since(r.failingSince) < outlastedRenewal
 	case time.Since(r.failingSince) >= outlastedOutage:
 		return false
 	case errors.Is(r.store.explain(err), kverr.Unavailable) && (r.connected || r.store.worked.Load()):
@@ -70,6 +75,12 @@ func (r *requestRetryer) IsErrorRetryable(err error) bool {
 	}
 	// An endpoint that has never accepted a connection is more likely wrong than down.
 	return r.failures < briefAttempts && r.RetryerV2.IsErrorRetryable(err)
+}
+
+// renewsCredentials is false for a token from the environment or a file, for which waiting does not help.
+func (s *S3) renewsCredentials(ctx context.Context) bool {
+	keys, err := s.client.Options().Credentials.Retrieve(ctx)
+	return err == nil && keys.CanExpire
 }
 
 func isClosedConnection(err error) bool {
