@@ -35,6 +35,12 @@ func parse(env map[string]string, args ...string) (*Config, error) {
 	return Parse(args, sources(env, nil))
 }
 
+func TestTheLogFormatMayBeInCapitals(t *testing.T) {
+	if c, err := parse(nil, "--log-format", "JSON"); err != nil || c.LogFormat != "json" {
+		t.Errorf("got %+v, %v", c, err)
+	}
+}
+
 func TestDefaults(t *testing.T) {
 	c, err := parse(nil)
 	if err != nil {

@@ -179,7 +179,7 @@ var settings = []setting{
 		set:  setLogLevel},
 	{name: "log-format", value: "FORMAT", def: "text",
 		help: "Format of the log, which goes to standard error: text or json.",
-		set:  text(func(c *Config) *string { return &c.LogFormat })},
+		set:  setLogFormat},
 	{name: "election-timeout", value: "DURATION", def: "500ms",
 		help: "Raft election timeout. A follower starts an election after it has not heard from its leader for " +
 			"this duration. A shorter timeout fails over faster, but may mistake a busy node for a failed one. " +
@@ -461,6 +461,11 @@ func setLogLevel(c *Config, v string) error {
 	level, err := ParseLogLevel(v)
 	c.LogLevel = level
 	return err
+}
+
+func setLogFormat(c *Config, v string) error {
+	c.LogFormat = strings.ToLower(v)
+	return nil
 }
 
 // description is the help text, with notes on whether the nodes should agree and whether it is live.
