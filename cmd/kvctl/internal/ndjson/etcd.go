@@ -29,12 +29,25 @@ type etcdDump struct {
 	hasValues bool
 	held      []*Record
 	heldBytes int
+	totals    etcdTotals // as far as they precede the list
 }
 
 func isListOfEtcd(text []byte) bool {
 	before := bytes.TrimRight(text, "[ \t\r\n")
 	before, colon := bytes.CutSuffix(before, []byte(":"))
-	return colon && bytes.HasSuffix(bytes.TrimRight(before, " \t\r\n"), []byte(`"kvs"`)) && firstName(text) == "header"
+	return colon && bytes.HasSuffix(bytes.TrimRight(before, " \t\r\n"), []byte(`"kvs"`)) && isEtcdDump(text)
+}
+
+// isEtcdDump looks at the beginning of an object. The count comes first if a tool has sorted the fields.
+func isEtcdDump(text []byte) bool {
+	name := firstName(text)
+	return name == "header" || name == "count" && bytes.Contains(text, []byte(`"header"`))
+}
+
+// etcdTotals are the fields of a dump that say whether it is complete.
+type etcdTotals struct {
+	Count int  `json:"count"`
+	More  bool `json:"more"`
 }
 
 // add takes an element of the list.
@@ -69,10 +82,7 @@ func (d *etcdDump) take() *Record {
 
 // end checks the dump against the members that follow its list, given as a JSON object.
 func (d *etcdDump) end(line int, text []byte) error {
-	var tail struct {
-		Count int  `json:"count"`
-		More  bool `json:"more"`
-	}
+	tail := d.totals
 	switch err := json.Unmarshal(text, &tail); {
 	case len(d.held) > 0:
 		return d.keysOnlyError()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
@@ -27,12 +28,14 @@ func lifetime(text string) (time.Duration, error) {
 }
 
 func expirationTime(text string) (time.Time, error) {
-	instant, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return time.Time{}, textfile.Errorf("use a time such as 2030-01-31T12:00:00Z; if this is not the key's expiration time, rename or remove it",
-			"expires is not an RFC 3339 time: %q", text)
+	// SQL databases write a space before the time, and shorter offsets.
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05Z0700"} {
+		if instant, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			return instant, nil
+		}
 	}
-	return instant, nil
+	return time.Time{}, textfile.Errorf("use a time with its zone, such as 2030-01-31T12:00:00Z; if this is not the key's expiration time, rename or remove it",
+		"expires is not an RFC 3339 time: %q", text)
 }
 
 // resumeTTL lets the record's TTL count from the time of the import.

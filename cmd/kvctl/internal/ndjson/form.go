@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ const separators = ",;\t"
 // formOf looks at the first lines. What begins with a brace or a bracket is JSON, and a
 // table has a row that names the columns. It reads what stands above that row, which is
 // blank or a title.
-func formOf(in *input, notice func(string)) (interface{ next() (*Record, error) }, error) {
+func formOf(in *input, escapes Escapes, notice func(string)) (interface{ next() (*Record, error) }, error) {
 	at := 0
 	for above := range maxAbove {
 		line, err := in.ahead(at)
@@ -45,13 +46,20 @@ func formOf(in *input, notice func(string)) (interface{ next() (*Record, error) 
 			if err := in.checkEncoding(in.buffered()[:at]); err != nil { // a damaged name would lose its column
 				return nil, fmt.Errorf("in or above the header on line %d: %w", in.line+above, err)
 			}
+			if err := checkExpirationColumns(header); err != nil {
+				return nil, fmt.Errorf("line %d: %w", in.line+above, err)
+			}
 			for in.size < at {
 				if _, err := in.next(); err != nil {
 					return nil, err
 				}
 			}
-			return newTable(in, header, separator, notice), nil
+			return newTable(rows{input: in, separator: separator, escapes: escapes}, header, notice), nil
 		}
+	}
+	if escapes == PostgresEscapes {
+		return nil, textfile.Errorf("add the option HEADER to COPY, and name the columns key and value",
+			"--escapes postgres needs a table with a header")
 	}
 	return &objects{input: in}, nil
 }
@@ -93,6 +101,23 @@ func headerOf(line []byte) (header []cell, separator byte, err error) {
 		}
 	}
 	return nil, 0, nil
+}
+
+// expirationName matches other names for the time at which a key expires, but not words such as "bottle".
+var expirationName = regexp.MustCompile(`(^|[^a-z])p?ttl|ttl($|[^a-z])|expir|valid_?until|time_?to_?live`)
+
+// checkExpirationColumns refuses a header with which keys that are meant to expire would be stored forever.
+func checkExpirationColumns(header []cell) error {
+	var columns []string
+	for _, c := range header {
+		columns = append(columns, columnName(c.text))
+	}
+	i := slices.IndexFunc(columns, expirationName.MatchString)
+	if i < 0 || slices.Contains(columns, "ttl_ms") || slices.Contains(columns, "expires") {
+		return nil
+	}
+	return textfile.Errorf("name it ttl_ms for milliseconds or expires for a time; if the keys should not expire, rename or remove it",
+		"the column %q would be ignored, so no key would expire", header[i].text)
 }
 
 // columnName is a name of a record's members, however it was typed: "TTL ms" is ttl_ms.

@@ -14,8 +14,11 @@ import (
 
 // readRecords shows what a text gives: records as key=value, +TTL behind those that
 // have one, and the errors between them.
-func readRecords(text string) (all []string) {
+func readRecords(text string) []string { return readRecordsWith(Options{}, text) }
+
+func readRecordsWith(opts Options, text string) (all []string) {
 	r := NewReader(iotest.HalfReader(strings.NewReader(text)))
+	r.opts = opts
 	for {
 		record, err := r.Next()
 		switch {

@@ -45,6 +45,8 @@ type Options struct {
 	Shards   []shardmap.Arc
 	// Decoded says that the input was converted from another encoding; see textfile.CheckDecoded.
 	Decoded bool
+	// Escapes is what a backslash means in a table. It is empty if the user has not chosen.
+	Escapes Escapes
 	// Now returns the time by which keys expire. It is called only for records with an expiration
 	// time, from many goroutines.
 	Now func() time.Time

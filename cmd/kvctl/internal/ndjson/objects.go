@@ -103,7 +103,7 @@ func (o *objects) object() (*Record, error) {
 	if errors.Is(err, errList) {
 		o.array, o.sawEtcd = line, true
 		o.etcd = etcdDump{open: true, hasValues: o.emptyValues}
-		if o.checkEncoding(o.text) != nil || !json.Valid(append(o.text, "]}"...)) {
+		if o.checkEncoding(o.text) != nil || json.Unmarshal(append(o.text, "]}"...), &o.etcd.totals) != nil {
 			return nil, &IncompleteError{Line: line, Err: textfile.Errorf(cutFix, "the beginning of the etcd dump is damaged")}
 		}
 		return nil, nil
@@ -120,7 +120,7 @@ func (o *objects) object() (*Record, error) {
 	if o.etcd.open {
 		return nil, o.etcd.add(line, o.text)
 	}
-	if firstName(o.text) == "header" {
+	if isEtcdDump(o.text) {
 		return nil, new(etcdDump).end(line, o.text) // a dump without keys has no list
 	}
 	record, err := parseRecord(o.text)

@@ -37,7 +37,7 @@ func (r *Reader) Next() (*Record, error) {
 	r.in.givesUp = !r.opts.SkipBad
 	if r.form == nil {
 		r.in.decoded = r.opts.Decoded
-		form, err := formOf(r.in, r.notice)
+		form, err := formOf(r.in, r.opts.Escapes, r.notice)
 		if err != nil {
 			return nil, err
 		}

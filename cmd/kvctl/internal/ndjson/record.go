@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
@@ -45,7 +46,7 @@ func (r *Record) setDatabase(text string) error {
 		r.db = new(database.Namespaces)
 		return nil
 	}
-	db, err := database.Parse(text)
+	db, err := database.Parse(strings.TrimSuffix(text, ".0")) // as pandas writes a column with empty cells
 	r.db = &db
 	return err
 }

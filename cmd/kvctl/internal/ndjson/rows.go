@@ -15,6 +15,7 @@ type rows struct {
 	separator byte
 	cells     []cell
 	unended   bool // the last row had no line end
+	escapes   Escapes
 }
 
 // maxCells bounds the memory of a row, since empty cells do not count toward its length.
@@ -63,7 +64,7 @@ func (r *rows) cell(first bool, begun int) (end byte, err error) {
 		r.keep(c)
 		c, err = r.input.next()
 	}
-	if err == nil && c == '"' {
+	if err == nil && c == '"' && r.escapes != PostgresEscapes {
 		return r.quoted(begun)
 	}
 	for ; err == nil; c, err = r.input.next() {

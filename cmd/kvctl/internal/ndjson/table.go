@@ -22,8 +22,8 @@ type table struct {
 	padded bool
 }
 
-func newTable(in *input, header []cell, separator byte, notice func(string)) *table {
-	t := &table{rows: rows{input: in, separator: separator}, notice: notice, header: header, padded: len(header) > 1}
+func newTable(from rows, header []cell, notice func(string)) *table {
+	t := &table{rows: from, notice: notice, header: header, padded: len(header) > 1}
 	for i, c := range header {
 		name := columnName(c.text)
 		if !slices.Contains(names, name) {
@@ -51,6 +51,12 @@ func (t *table) next() (*Record, error) {
 		if !slices.ContainsFunc(cells, cell.hasText) {
 			continue // spreadsheets leave such rows
 		}
+		if t.escapes == "" {
+			if err := checkUnescaped(cells, t.separator); err != nil {
+				// Not a *LineError: the answer applies to all rows.
+				return nil, fmt.Errorf("line %d: %w", line, err)
+			}
+		}
 		record, err := t.record(cells)
 		if err != nil {
 			return nil, &LineError{Line: line, Err: err}
@@ -67,6 +73,10 @@ func (t *table) record(cells []cell) (*Record, error) {
 	if slices.EqualFunc(cells, t.header, func(a, b cell) bool { return strings.TrimPrefix(a.text, mark) == b.text }) {
 		return nil, errors.New("the header is repeated, as if several files were concatenated")
 	}
+	if t.unended && len(cells) < len(t.names) {
+		return nil, textfile.Errorf("create or copy the file again; if it is complete, end its last line with a newline",
+			"the file ends after %d of the row's %d cells, as if it was truncated", len(cells), len(t.names))
+	}
 	found := members{text: map[string]string{}}
 	for i, c := range cells {
 		if err := textfile.Check([]byte(c.text)); err != nil {
@@ -82,14 +92,17 @@ func (t *table) record(cells []cell) (*Record, error) {
 		if t.padded && i > 0 && !c.quoted {
 			c.text = strings.TrimPrefix(c.text, " ")
 		}
-		if t.names[i] != "" {
-			found.text[t.names[i]] = c.text
+		if err := t.take(found, t.names[i], c); err != nil {
+			return nil, err
 		}
 	}
 	found.dropEmpty("key")
 	found.dropEmpty("value")
 	if _, is := found.text["value"]; !is && found.text["value_base64"] == "" && len(cells) < len(t.names) {
 		return nil, fmt.Errorf("the row has %d cells, but the header has %d", len(cells), len(t.names))
+	}
+	if err := t.checkPresent(found, cells); err != nil {
+		return nil, err
 	}
 	record, err := found.record()
 	if left := strings.TrimSpace(found.text["ttl_ms"]); left != "" && err == nil {
@@ -104,6 +117,40 @@ func (t *table) record(cells []cell) (*Record, error) {
 		err = record.setDatabase(db)
 	}
 	return record, err
+}
+
+// take adds a cell to the members of its row, unless its column is ignored or it is NULL.
+func (t *table) take(found members, name string, c cell) (err error) {
+	if name == "" || t.escapes == PostgresEscapes && c.text == postgresNull {
+		return nil
+	}
+	if t.escapes == PostgresEscapes {
+		c.text, err = unescape(c.text)
+	}
+	if err == nil && t.escapes != NoEscapes && (name == "key" || name == "value") {
+		err = checkNotBytea(name, c.text)
+	}
+	found.text[name] = c.text
+	return err
+}
+
+// totalsLabel and totalsValue match the row that a spreadsheet adds below a table.
+var (
+	totalsLabel = regexp.MustCompile(`^(Totals?|TOTALS?|Grand Total|Sum):?$`)
+	totalsValue = regexp.MustCompile(`^[-0-9., ]*$`)
+)
+
+// checkPresent refuses a row that has all its cells, but does not stand for a key with a value.
+func (t *table) checkPresent(found members, cells []cell) error {
+	value, hasValue := found.text["value"]
+	if _, hasBytes := found.text["value_base64"]; !hasValue && !hasBytes {
+		return textfile.Errorf("select coalesce(value, '') to store empty values, or leave these rows out", `"value" is NULL`)
+	}
+	key := found.text["key"]
+	if t.escapes != PostgresEscapes && totalsLabel.MatchString(key) && totalsValue.MatchString(value) && slices.Contains(cells, cell{text: key}) {
+		return textfile.Errorf("remove the row, or put its key in quotes to import it", "the row %q looks like the totals of a spreadsheet", key)
+	}
+	return nil
 }
 
 // dropEmpty leaves one of two columns for the same bytes, if the other's cell is empty.

@@ -46,7 +46,7 @@ type importFlags struct {
 	concurrency                                int
 	inFlight                                   int64
 	rate                                       float64
-	acks, encoding                             string
+	acks, encoding, escapes                    string
 }
 
 // ImportCommand returns kvctl import.
@@ -129,6 +129,8 @@ later record for the same key, which may have been written without being acknowl
 	flags.BoolVar(&f.resumeTTLs, "resume-ttls", false, "give each key the TTL that it had left when it was exported, even if it has expired since")
 	flags.Var(&f.database, "database", "database `number` to import into; a record whose \"db\" differs is invalid")
 	textinput.RegisterEncoding(cmd, &f.encoding)
+	flags.StringVar(&f.escapes, "escapes", "", "what a backslash means in a table: postgres for the text format of PostgreSQL's COPY, or none")
+	cmdline.Complete(cmd, "escapes", []string{string(ndjson.PostgresEscapes), string(ndjson.NoEscapes)})
 	flags.StringVar(&f.acks, "acks", "", "file to append acknowledged records to; with --verify-only, check only those records")
 	return cmd
 }
@@ -143,6 +145,9 @@ func (f importFlags) validate() error {
 	}
 	if f.database.Number == database.All {
 		problems = append(problems, errors.New("--database: records that name their database need no flag, and the others need a number"))
+	}
+	if e := ndjson.Escapes(f.escapes); e != "" && e != ndjson.PostgresEscapes && e != ndjson.NoEscapes {
+		problems = append(problems, fmt.Errorf("--escapes: %q is neither postgres nor none", f.escapes))
 	}
 	if f.rate < 0 {
 		problems = append(problems, fmt.Errorf("--rate: %v is negative", f.rate))
@@ -163,7 +168,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 		Database: f.database.Chosen(), Concurrency: f.concurrency, MaxBytes: f.inFlight, Rate: f.rate,
 		SkipBad: f.skipBad, KeepGoing: f.keepGoing, Timeout: env.TimeoutOr(cmdenv.FailoverTimeout),
 		AllowPartial: f.allowPartial, AllowEmptyValues: f.allowEmptyValues,
-		Decoded: input.Decoded, ResumeTTLs: f.resumeTTLs, Now: clusterTime(ctx, env),
+		Escapes: ndjson.Escapes(f.escapes), Decoded: input.Decoded, ResumeTTLs: f.resumeTTLs, Now: clusterTime(ctx, env),
 		Notice: func(text string) { env.Out.Note("%s: %s", input.Name, text) },
 	}
 	skipped := noteFirst(env.Out, "further invalid lines are counted but not shown")
