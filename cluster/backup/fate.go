@@ -53,6 +53,9 @@ func (c *Catalog) ReadFates(ctx context.Context) (warnings []string) {
 	return warnings
 }
 
+// Fate returns what ReadFates has found for a cluster.
+func (c *Catalog) Fate(cluster string) Fate { return c.fates[cluster] }
+
 // FateOf returns the fate of a backup's cluster, as far as that is known without its recorded changes.
 func FateOf(ctx context.Context, from locations.Storage, m *Manifest) Fate {
 	return new(History).Fate(ctx, from, m.ClusterID, m.Time)

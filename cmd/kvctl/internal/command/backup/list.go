@@ -32,7 +32,7 @@ recorded changes causes a warning, and so does a cluster that was replaced, was 
 ended its recording.
 
 The exit code is 9 if the newest backup of a cluster, or the changes after it, have a problem or a
-gap. It is 3 if there is no backup.
+gap, or end during an unfinished restore. It is 3 if there is no backup.
 
 -o json prints an array of id, time, cluster_id, records, bytes (of keys and values), until, to_keys
 (if encrypted), access (whether it contains users and roles), problem (if it is not restorable),
@@ -156,6 +156,11 @@ func checkLatest(catalog *backup.Catalog, newest []backup.Entry) error {
 		if err != nil {
 			_, first := backup.FirstDamage(err)
 			return backups.ExplainDamage(fmt.Errorf("%s: %w", e.ID, first))
+		}
+		if restoring := catalog.Fate(e.Manifest.ClusterID).Restoring; restoring != "" {
+			return &exit.Error{Code: exit.Unhealthy,
+				Err:  fmt.Errorf("the latest state after backup %s cannot be restored, because its cluster had only a part of backup %s", e.ID, restoring),
+				Hint: "complete or abandon that restore; --at and --id still restore the states before it"}
 		}
 	}
 	return nil

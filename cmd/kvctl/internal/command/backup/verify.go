@@ -31,7 +31,8 @@ func verifyBackupCommand(env *cmdenv.Env) *cobra.Command {
 		Short: "Verify that a backup is complete",
 		Long: `Read every object of a backup, and of the changes recorded after it, and compare its checksum. No
 private key is needed. Exit code 9 means damage, and the message names each damaged object. It also
-means a gap in the changes after the newest backup. An earlier gap only causes a warning.
+means that the changes after the newest backup have a gap, or end during an unfinished restore. An
+earlier gap only causes a warning.
 
 By default the newest backup is verified, and other backups that are not restorable cause a warning.
 --all verifies every backup. -o json prints the fields of kvctl backup list, as an array with --all.`,

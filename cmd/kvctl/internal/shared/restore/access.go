@@ -173,15 +173,18 @@ func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *
 	return done, nil
 }
 
-// restoreAccessIfPossible is the last step of a full restore. Backups without users and callers
-// without the grant permission could always restore the keys, so they get a warning, not an error.
+// restoreAccessIfPossible is the last step of a full restore. A backup may have no users, and a
+// caller without the grant permission may find nothing to add.
 func restoreAccessIfPossible(ctx context.Context, env *cmdenv.Env, source *Source) (*restoredAccess, error) {
 	done, err := restoreAccess(ctx, env, source)
 	switch {
 	case errors.Is(err, backup.ErrNoAccess):
 		env.Out.Note("warning: users and roles were not restored: %v", err)
 	case errors.Is(err, kverr.Denied):
-		env.Out.Note("warning: users and roles were not restored, which needs the grant permission; as root, restore with --id %s --access-only", source.Past.ID)
+		if err := requireSameAccess(ctx, env, source, err); err != nil {
+			return nil, err
+		}
+		env.Out.Note("the backup has no users or roles that the cluster lacks")
 	default:
 		return done, err
 	}

@@ -16,6 +16,10 @@ func mergeDeletions(table, saved *adminv1.AccessTable) {
 			user.Tokens = slices.DeleteFunc(user.Tokens, func(t *adminv1.AccessToken) bool { return t.GetCreatedUs() <= deletion.GetDeletedUs() })
 		}
 	}
-	table.DeletedUsers = append(table.DeletedUsers, saved.GetDeletedUsers()...)
+	for _, deletion := range saved.GetDeletedUsers() {
+		if known := deleted[deletion.GetName()]; known == nil || known.GetDeletedUs() < deletion.GetDeletedUs() {
+			table.DeletedUsers = append(table.DeletedUsers, deletion)
+		}
+	}
 	table.ForgottenDeletionUs = max(table.GetForgottenDeletionUs(), saved.GetForgottenDeletionUs())
 }

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/dustin/go-humanize"
@@ -10,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/health"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 )
 
@@ -25,6 +27,8 @@ func restoreQuotas(ctx context.Context, env *cmdenv.Env, setting string) error {
 		req := &adminv1.SetQuotaRequest{Quota: health.QuotaMessage(q), IfAbsent: true}
 		set, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.SetQuota, req)
 		switch own := set.GetPreviousLimitBytes(); {
+		case errors.Is(err, kverr.Denied): // another user may have begun the restore
+			return errNotPermitted("quotas", "--no-settings", err)
 		case settingRefused(ctx, err):
 			env.Out.Note("warning: the backup has a quota of %s for %s; use kvctl quota set, because this failed: %v", size, q.Scope, err)
 		case err != nil:

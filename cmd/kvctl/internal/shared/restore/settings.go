@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -31,6 +33,8 @@ func restoreSettings(ctx context.Context, env *cmdenv.Env, saved map[string]stri
 			continue
 		}
 		switch stored, err := addSetting(ctx, env, name, value); {
+		case errors.Is(err, kverr.Denied): // another user may have begun the restore
+			return restored, errNotPermitted("setting "+name, "--no-settings", err)
 		case settingRefused(ctx, err):
 			env.Out.Note("warning: the backup sets %q to %q; use kvctl settings set, because this failed: %v", name, value, err)
 		case err != nil:
@@ -65,7 +69,7 @@ func addSetting(ctx context.Context, env *cmdenv.Env, name, value string) (strin
 }
 
 // settingRefused reports whether a retry cannot help: the caller lacks the permission, or the cluster
-// is too old for the setting. Neither keeps the keys from being restored.
+// is too old for the setting.
 func settingRefused(ctx context.Context, err error) bool {
 	return err != nil && slices.Contains([]int{exit.Unauthenticated, exit.Conflict, exit.Usage}, exit.Code(ctx, err))
 }

@@ -165,6 +165,9 @@ func begin(ctx context.Context, env *cmdenv.Env, f Flags, state *adminv1.GetShar
 	if err := f.checkAccess(ctx, env, source); err != nil {
 		return err
 	}
+	if err := f.checkPermissions(ctx, env, source); err != nil {
+		return err
+	}
 	p.Pin, err = source.Past.Pin(ctx, source.storage)
 	if err != nil {
 		return err

@@ -90,8 +90,11 @@ func TestHalfARestoreIsNotRestored(t *testing.T) {
 		source.start(exit.Conflict, restoreArgs(backedUp(t, numberedRecords(400)), "--rate 100")...)
 		time.Sleep(10 * time.Second)
 		newSite(t, 1).wantStderr(exit.NotFound, "had an unfinished restore", restoreArgs(dir, "")...)
+		source.wantStderr(exit.Unhealthy, "only a part of backup", "backup", "verify", "--from", dir)
+		source.wantStderr(exit.Unhealthy, "only a part of backup", "backup", "list", "--from", dir)
 		source.kvctl("backup", "abandon-restore", "--keep-keys")
 		time.Sleep(10 * time.Second)
+		source.kvctl("backup", "verify", "--from", dir)
 	})
 }
 
