@@ -79,6 +79,9 @@ func randomLogs(t *testing.T) string {
 			if seed%8 < 4 && l.configuration == nil {
 				useVersion7(random, rec.m, &l)
 			}
+			if seed%16 < 4 && l.configuration == nil {
+				useVersion9(&l)
+			}
 			known := len(seen)
 			for j, r := range rec.record(&l) {
 				op := &l.entry.Ops[j]
@@ -95,6 +98,13 @@ func randomLogs(t *testing.T) string {
 		out.WriteString(rec.lines.String()[:news])
 	}
 	return out.String()
+}
+
+// useVersion9 gives an entry the rules of cluster version 9. Only scripts have namespaces, flushes and
+// fenced restores.
+func useVersion9(l *logEntry) {
+	l.entry.Rules = Rules9
+	l.data = l.entry.AppendTo(nil)
 }
 
 // useVersion7 rewrites an entry to contain what cluster version 7 added: its rules, under which a new TTL

@@ -28,7 +28,7 @@ func scriptedLogs(t *testing.T) string {
 		play(home, other)
 		out.WriteString(home.lines.String() + other.lines.String())
 	}
-	return out.String() + scriptedLogs5(t) + scriptedLogs6(t) + scriptedLogs7(t)
+	return out.String() + scriptedLogs5(t) + scriptedLogs6(t) + scriptedLogs7(t) + scriptedLogs9(t)
 }
 
 // A scriptedShard records one entry for each call.

@@ -101,6 +101,10 @@ func applyRecorded(t *testing.T, m *Machine, s store, l *logEntry) []Result {
 		err = m.ApplyConfiguration(b, l.index, l.term, l.configuration, m.Record().Replicas)
 	case IsSiteSwitch(l.data):
 		_, err = m.ApplySiteSwitch(b, l.index, l.term, l.data)
+	case IsRestoreSwitch(l.data):
+		err = m.ApplyRestoreSwitch(b, l.index, l.term, l.data)
+	case IsDiscard(l.data):
+		_, err = m.ApplyDiscard(b, l.index, l.term, l.data)
 	default:
 		_, results, err = m.ApplyEntry(b, l.index, l.term, l.data)
 	}
