@@ -6,9 +6,11 @@ import (
 	"strings"
 )
 
+// agePublicKey belongs to ageIdentity, and leave-data.sh encrypts for it.
+const agePublicKey = "age13cuh6ld6cdylxzdm9e5kh8messngf3h00qryweavcf0yppmdx92q7drhns"
+
 // ageIdentity returns the age identity that decrypts the recorded backups. It protects nothing:
-// it is derived from a public phrase so that the repository holds no key file. leave-data.sh has
-// the matching public key.
+// it is derived from a public phrase so that the repository holds no key file.
 func ageIdentity() string {
 	seed := sha256.Sum256([]byte("Ringfort released backups"))
 	return strings.ToUpper(bech32("age-secret-key-", seed[:]))

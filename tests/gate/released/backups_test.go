@@ -54,11 +54,13 @@ func TestBackupsRestoreWhole(t *testing.T) {
 					c := harness.New(t, t.TempDir(), local.Config{Nodes: 1, Shards: 2, Secure: true})
 					c.Must(0, slices.Concat([]string{"backup", "verify", "--read"}, from)...)
 					checkRestore(t, c.Operator, slices.Concat([]string{"backup", "restore"}, from, key, at), archive, filepath.Join(dir, point))
+					checkNamespaces(t, c, filepath.Join(dir, point), true)
 				})
 				t.Run(release+"/"+location+"/"+point+"/seeded", func(t *testing.T) {
 					c := harness.Supervise(t, harness.Config{Dir: t.TempDir(), FirstPort: port, Nodes: 1, Unformed: true})
 					form := []string{"cluster", "init", "--wait", "--shards", "2", "--replication-factor", "1", "--no-access"} // this node has no certificates
 					checkRestore(t, c.Operator, slices.Concat(form, from, key, at), archive, filepath.Join(dir, point))
+					checkNamespaceList(t, c.Operator, filepath.Join(dir, point), true)
 				})
 			}
 		}

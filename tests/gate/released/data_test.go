@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -37,7 +39,7 @@ func TestDataOpensWhole(t *testing.T) {
 			want, dir := readFile(t, name+".ndjson"), unpacked(t, archive)
 			secure := filepath.Base(name) == "reshaped"
 			if secure { // The archive has no private keys, so the cluster gets a new CA.
-				if err := os.Rename(testcert.Dir(t, nil, []string{"root", "reader", "former"}), filepath.Join(dir, "cluster.certs")); err != nil {
+				if err := os.Rename(testcert.Dir(t, nil, []string{"root", "reader", "former", "deleted"}), filepath.Join(dir, "cluster.certs")); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -92,6 +94,12 @@ func TestDataOpensWhole(t *testing.T) {
 			if secure && hasVersion8(archive) {
 				checkQuotas(t, c.Operator)
 			}
+			if secure && versionOf(archive) >= 9 {
+				c.Kvctl("settings", "get", "verify-rate", "-o", "json").Wants(t, `"cluster": "auto"`)
+				checkDeletedUser(t, c)
+				checkBackupKeys(t, c)
+			}
+			checkNamespaces(t, c, name, false)
 		})
 	}
 }
@@ -107,9 +115,15 @@ func without(lines, key string) string {
 	return b.String()
 }
 
+// versionOf returns the cluster version of the release that has written a path in testdata.
+func versionOf(path string) int {
+	version, _ := strconv.Atoi(regexp.MustCompile(`\blevel(\d+)\b`).FindStringSubmatch(path)[1]) // these are digits
+	return version
+}
+
 // hasVersion4 reports whether a path in testdata is from a release with collections, databases, settings
 // and schedules.
-func hasVersion4(path string) bool { return !regexp.MustCompile(`\blevel[123]\b`).MatchString(path) }
+func hasVersion4(path string) bool { return versionOf(path) >= 4 }
 
 // checkExport compares all databases, including the elements of their collections.
 func checkExport(t *testing.T, c harness.Operator, name string) {
@@ -160,6 +174,14 @@ func checkAccess(t *testing.T, c *harness.Cluster, name string) {
 			t.Errorf("want exit code %d: %v", tc.code, r)
 		}
 	}
+}
+
+func exists(t *testing.T, path string) bool {
+	_, err := os.Stat(path)
+	if !errors.Is(err, fs.ErrNotExist) {
+		harness.Check(t, err)
+	}
+	return err == nil
 }
 
 func readFile(t *testing.T, path string) string {

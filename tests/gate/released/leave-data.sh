@@ -5,7 +5,7 @@
 # testdata/NAME receives:
 #   one       one node, stopped cleanly after its memtables were flushed
 #   three     three nodes, killed right after an acknowledged write, user/60 = last
-#   reshaped  a secure cluster with users, limits, settings, quotas and a backup schedule,
+#   reshaped  a secure cluster with users, limits, settings, quotas, backup keys and a schedule,
 #             killed after a split, a merge and a replica move
 #   repaired  three nodes after a quorum recovery, two of which have set-aside replicas
 #   locked    one node that crashed during a committed transaction with shared locks
@@ -22,6 +22,8 @@
 #             later; also that primary with the location as the standby's promotion left it.
 #             Then a primary with a lease and its standby, both killed, and that standby after a
 #             promotion that the primary has not acknowledged
+#
+# The first four have etcd namespaces, as have the backups, what is restored from them, and the first sites.
 set -euo pipefail
 bin=$(cd "$1" && pwd) out=$(cd "$(dirname "$0")" && pwd)/testdata/$2
 work=$(mktemp -d)
@@ -47,9 +49,53 @@ redis() { # COMMAND... for the first node's Redis port, none of which may fail
   [[ $replies == *done* ]] && ! grep '^-' <<<"$replies" >&2
 }
 
+etcd() { # USER METHOD JSON for the first node's gateway, which prints the response
+  local address scheme=http tls=() certs=$work/$cluster/cluster.certs/root
+  address=$("$bin/kvctl" local status --dir "$work/$cluster" -o json | grep '"etcd_address"' | sed -n 1p | cut -d'"' -f4)
+  [[ ! -d $certs ]] || scheme=https tls=(--cacert "$certs/ca.crt")
+  curl -sS --fail-with-body --noproxy '*' "${tls[@]}" -H "Authorization: $(<"$work/$cluster.$1.token")" -d "$3" "$scheme://$address/v3/$2"
+}
+
+pair() { # KEY VALUE as fields of a request, with the escapes of printf
+  printf '"key":"%s","value":"%s"' "$(printf %b "$1" | base64)" "$(printf %b "$2" | base64)"
+}
+
+in_namespaces() { # METHOD JSON, as the user without a namespace and as the one that has one
+  etcd unassigned "$@"
+  etcd assigned "$@"
+}
+
+etcd_users() {
+  kvctl role set tenant --databases etcd --read-all --write-all
+  kvctl user set unassigned --roles tenant
+  kvctl user set assigned --roles tenant --namespace shop
+  for user in unassigned assigned; do "$bin/kvctl" user token $user >"$work/$cluster.$user.token"; done
+}
+
+namespaces() { # version9_test.go knows these revisions.
+  kvctl namespace create shop --quota 1GiB --retain-revisions 10000 --retain-for 800000h
+  etcd_users
+  for color in red green blue; do in_namespaces kv/put "{$(pair color $color)}"; done
+  in_namespaces lease/grant '{"ID":7,"TTL":2880000000}'
+  in_namespaces kv/put "{$(pair held x),\"lease\":7}"
+  in_namespaces kv/put "{$(pair gone x)}"
+  in_namespaces kv/deleterange "{\"key\":\"$(printf gone | base64)\"}"
+  for user in unassigned assigned; do
+    etcd $user kv/txn "{\"success\":[{\"request_put\":{$(pair owner $user)}},{\"request_put\":{$(pair bytes '\xff\x00')}}]}"
+  done
+  in_namespaces kv/compaction '{"revision":3}'
+} >/dev/null
+
 contents() { # PATH, without the suffixes. Only a scan has versions, and only an export has elements.
   "$bin/kvctl" scan -o ndjson >"$1.ndjson"
   "$bin/kvctl" export >"$1.export"
+  if [[ -f $work/$cluster.assigned.token ]]; then
+    { in_namespaces kv/range '{"key":"AA==","range_end":"AA=="}' && "$bin/kvctl" namespace list -o json; } >"$1.etcd"
+  fi
+}
+
+flush() { # of so many keys that it is recorded as one change
+  redis 'SELECT 2' "MSET $(seq -s ' ' -f '{flushed}%g x' 1100)" FLUSHDB 'SET survivor x'
 }
 
 fill() { # MIB of values that are deleted again
@@ -101,6 +147,7 @@ left() { # CLUSTER [ARCHIVE]. Logs name this machine, and the tests issue their 
 cluster=one
 kvctl local up --dir "$work/one" --nodes 1 --shards 4
 fill 60
+namespaces
 "$bin/kvctl" register ephemeral x --ttl 24h >/dev/null &
 until kvctl get ephemeral 2>/dev/null; do kill -0 $!; sleep 0.2; done
 kill -KILL $! # so that the key stays
@@ -110,6 +157,8 @@ left one
 cluster=three
 kvctl local up --dir "$work/three" --nodes 3 --shards 4
 fill 0
+namespaces
+flush
 contents "$out/three"
 kvctl put user/60 last
 kvctl local kill --dir "$work/three" --all
@@ -118,6 +167,7 @@ left three
 cluster=repaired
 kvctl local up --dir "$work/repaired" --nodes 3 --shards 1
 fill 0
+namespaces
 kvctl cluster verify # so that n1 has all of it
 kvctl local kill --dir "$work/repaired" n1
 kvctl put lost 'only in the set-aside replicas'
@@ -148,6 +198,7 @@ left locked
 cluster=reshaped
 kvctl local up --dir "$work/reshaped" --nodes 3 --shards 3 --secure -- --balance off
 fill 0
+namespaces
 kvctl role set readers --read user/ --may view
 kvctl role set caches --read user/ --may lease
 kvctl role set elsewhere --databases 15 --read-all
@@ -156,9 +207,12 @@ kvctl user set reader --roles readers,caches,elsewhere \
 kvctl user token reader
 kvctl user set former --roles readers
 kvctl user disable former
+kvctl user set deleted --roles readers
+kvctl user delete deleted
 kvctl settings set max-value-bytes 2MiB
 kvctl settings set repair-after 45m
 kvctl settings set previous-values user/
+kvctl settings set verify-rate auto
 quotas
 
 public_key=age13cuh6ld6cdylxzdm9e5kh8messngf3h00qryweavcf0yppmdx92q7drhns # of agekey_test.go
@@ -187,6 +241,7 @@ kvctl put user/02 'before the split'
 across 'before the split'
 redis 'HSET hash d 4' 'LPOP list 2' 'SREM set a' 'ZINCRBY sorted 1 b' 'XADD stream 4-1 a 5' 'SELECT 1' 'RPUSH new a'
 redis 'XREADGROUP GROUP workers second STREAMS stream >' 'XCLAIM stream workers second 0 2-1' 'RENAME wide {wide}renamed'
+in_namespaces kv/put "{$(pair moment 'before the split')}" >/dev/null
 kvctl shard split 2
 kvctl delete-range user/1 --yes
 kvctl shard merge 3
@@ -202,6 +257,9 @@ kvctl del user/04
 across 'after the backup'
 redis 'LMOVE list moved LEFT RIGHT' 'ZPOPMAX sorted' 'XTRIM stream MAXLEN 1' 'SELECT 15' 'DEL set' 'SET hash replaced'
 printf '\xfe\x00' | kvctl put bytes -
+in_namespaces kv/put "{$(pair moment 'after the backup')}" >/dev/null
+in_namespaces kv/deleterange "{\"key\":\"$(printf bytes | base64)\"}" >/dev/null
+flush
 point latest
 kill -TERM "${followers[@]}"
 for pid in "${followers[@]}"; do wait "$pid"; done
@@ -220,10 +278,11 @@ left reshaped
 cluster=seeded # kvctl local up would form an empty cluster, so it only adopts this node afterward.
 mkdir -p "$work/seeded/n1"
 "$bin/kvnode" --name n1 --data-dir "$work/seeded/n1/data" --listen 127.0.0.1:17401 \
-  --gossip-listen 127.0.0.1:17301 --admin-listen 127.0.0.1:0 2>"$work/seeded/n1/log" &
+  --gossip-listen 127.0.0.1:17301 --admin-listen 127.0.0.1:0 --etcd-listen 127.0.0.1:17201 2>"$work/seeded/n1/log" &
 kvctl cluster init --endpoints 127.0.0.1:17401 --wait --shards 2 --replication-factor 1 \
-  --from "$work/backups/plain" --at latest
+  --from "$work/backups/plain" --at latest --no-access
 kvctl local up --dir "$work/seeded" --nodes 1
+etcd_users
 contents "$out/seeded"
 kvctl local kill --dir "$work/seeded" --all
 left seeded
@@ -281,23 +340,22 @@ mkdir -p "$out/restores"
 kvctl local up --dir "$work/source" --nodes 1 --shards 2
 seq -f '{"key":"key/%g","value":"a value that is being restored"}' 1500 | kvctl import -
 kvctl backup create --to "$work/unfinished"
+"$bin/kvctl" scan -o ndjson >"$out/restores/location.ndjson"
 kvctl local down --dir "$work/source"
 archive -C "$work/unfinished" >"$out/restores/location.tar.gz"
-interrupted() { # CLUSTER KEYS FLAG... of a restore that is killed when it has written so many keys
+interrupted() { # CLUSTER SECONDS FLAG... of a restore that is killed after that time
   kvctl local up --dir "$work/$1" --nodes 1 --shards 2
   "${anonymously[@]}" "$bin/kvctl" backup restore --from "$work/unfinished" "${@:3}" &
-  while (($("$bin/kvctl" count key/) < $2)); do kill -0 $!; sleep 0.2; done
+  sleep "$2" # The cluster serves no reads, so its keys cannot be counted.
   kill -KILL $!
-  sleep 2 # for its last writes
-  "$bin/kvctl" scan -o ndjson >"$out/restores/$1.ndjson"
   { "$bin/kvctl" cluster status -o json || true; } | grep '"restoring"' | cut -d'"' -f4 >"$out/restores/$1.mark"
   kvctl local kill --dir "$work/$1" --all
   left "$1" "restores/$1"
 }
 # A process saves a checkpoint after ten seconds, or 300 keys. Of the three parts, one is done, one is
 # held and one has not begun.
-interrupted plain 420 --rate 1KiB
-interrupted shared 920 --rate 3KiB --parts 3
+interrupted plain 16 --rate 1KiB
+interrupted shared 31 --rate 3KiB --parts 3
 
 # The remaining clusters store the absolute path of their location. This one leads into the directory
 # of the node that opens it, wherever a test unpacks that.
@@ -312,7 +370,8 @@ cluster=restored
 kvctl local up --dir "$work/restored" --nodes 1 --shards 2
 kvctl backup schedule set --to $location --every 6h --keep 12h --continuous --changes-every 1s
 await_time changes_until backup schedule show
-kvctl backup restore --from "$work/backups/plain" --at latest
+kvctl backup restore --from "$work/backups/plain" --at latest --no-access
+etcd_users
 await_time changes_until backup schedule show
 kvctl backup schedule remove
 contents "$out/restored"
@@ -326,6 +385,7 @@ kvctl cluster context standby
 ln -s "$work/demoted/n1/location" "$work/standby/n1/location"
 kvctl local up --dir "$work/demoted" --nodes 1 --shards 2
 fill 0
+namespaces
 kvctl settings set max-value-bytes 2MiB
 kvctl backup schedule set --to $location --every 6h --keep 12h --continuous --changes-every 1s
 await_time changes_until backup schedule show
@@ -333,10 +393,13 @@ kvctl standby follow --context standby --from $location --wait
 kvctl standby reload --context standby --yes --wait
 across 'before the standby was killed'
 redis 'RPUSH list before' 'HSET hash d 4' 'DEL user/04'
+in_namespaces kv/put "{$(pair moment 'before the standby was killed')}" >/dev/null
 await_time complete_until standby status --context standby
 kvctl local kill --dir "$work/standby" --all
 across 'after the standby was killed'
 redis 'RPUSH list after' 'LPOP list 2' 'DEL user/05' 'EXPIRE user/03 2880000000' 'SELECT 15' 'SREM set a'
+in_namespaces kv/put "{$(pair moment 'after the standby was killed')}" >/dev/null
+flush
 kvctl settings set repair-after 45m
 quotas
 contents "$out/latest"

@@ -31,7 +31,18 @@ func checkSetAside(t *testing.T, c *harness.Cluster) {
 
 // A node would delete the recorded files for their age, so this test opens them with a clock of their time.
 func TestHistoryFilesAreReadable(t *testing.T) {
-	const name, key = "testdata/level5/one", "user/01"
+	for _, name := range []string{"testdata/level5/one", "testdata/level9/one"} { // only the second is compressed
+		if got, want := historyOf(t, name, "user/01"), []string{"name 01 ü", "changed"}; !slices.Equal(got, want) {
+			t.Errorf("%s: the history of user/01 is %q, want %q", name, got, want)
+		}
+		if got := historyOf(t, name, "large"); !slices.Equal(got, []string{strings.Repeat("v", 50000)}) {
+			t.Errorf("%s: the history of large is %.20q", name, got)
+		}
+	}
+}
+
+// historyOf returns all values that a key of a recording has had.
+func historyOf(t *testing.T, name, key string) (values []string) {
 	var last struct {
 		Key     string
 		Version uint64
@@ -52,7 +63,6 @@ func TestHistoryFilesAreReadable(t *testing.T) {
 		Span:   history.Span{Slots: shardmap.Arc{From: slot, To: slot + 1}, UpTo: last.Version},
 		Ranges: []history.Range{{From: key, To: key + "\x00"}},
 	}
-	var values []string
 	for query.After < query.UpTo {
 		page, err := files.Read(t.Context(), query)
 		harness.Check(t, err)
@@ -61,7 +71,5 @@ func TestHistoryFilesAreReadable(t *testing.T) {
 		}
 		query.After = page.UpTo
 	}
-	if want := []string{"name 01 ü", "changed"}; !slices.Equal(values, want) {
-		t.Errorf("the history of %s is %q, want %q", key, values, want)
-	}
+	return values
 }

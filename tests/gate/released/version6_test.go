@@ -85,6 +85,7 @@ func TestAStandbyGoesOnFollowingAndIsPromoted(t *testing.T) {
 		})
 		c.Must(0, "standby", "promote", "--primary-is-stopped")
 		checkServes(t, c, latest)
+		checkNamespaces(t, c, latest, true)
 	})
 }
 
@@ -96,6 +97,7 @@ func TestADemotedPrimaryRefusesUntilItIsReopened(t *testing.T) {
 		}
 		c.Must(0, "standby", "demote", "--cancel")
 		checkServes(t, c, latest)
+		checkNamespaces(t, c, latest, false)
 	})
 }
 
