@@ -230,6 +230,13 @@ func (u *upgrade) load(r *rand.Rand) (finish func()) {
 			u.t.Error(err)
 		}
 	})
+	etcd := u.etcdClient()
+	running.Go(func() {
+		defer etcd.Close()
+		if err := countInNamespace(u.t.Context(), etcd, stop); err != nil {
+			u.t.Error(err)
+		}
+	})
 	var all []*model.Worker
 	for i := range workers {
 		w := model.New(model.Options{
