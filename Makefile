@@ -2,7 +2,7 @@
 # of CI are in tests/suites.mk.
 
 GO         ?= go
-VERSION    ?= 0.9.0-dev
+VERSION    ?= 0.10.0-dev
 COMMIT     ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 DATE       ?= $(shell git log -1 --format=%cI 2>/dev/null || echo unknown)
 VERSIONPKG := github.com/ringfort/ringfort/internal/version
@@ -161,7 +161,7 @@ cross: ## type-check all PLATFORMS, then build the programs for those in COMPILE
 	done
 
 .PHONY: dist
-dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.9.0)
+dist: ## make what people install, in dist/: archives, Debian packages, container images (VERSION=0.10.0)
 	cd deploy/dist && $(GO) run . -out $(CURDIR)/dist -platforms '$(PLATFORMS)' -version $(VERSION) -date $(DATE) -ldflags '$(LDFLAGS)'
 
 include tests/suites.mk

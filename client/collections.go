@@ -55,20 +55,6 @@ func omittedCollection(key, typeName string) error {
 	return &Error{Op: verbWatch.String(), Key: key, Kind: ErrWrongType, Err: cause}
 }
 
-// checkTypes returns an error if the scan would have to return a collection as a value. The client checks
-// this itself, because nodes of 0.8.0 may take a request without any_type for the export of an older kvctl.
-func (s *scan) checkTypes(items []*kvv1.ScanItem) error {
-	if !s.needsValues() {
-		return nil
-	}
-	for _, item := range items {
-		if item.Collection != nil {
-			return wire.CollectionInRange(item.Key, item.Collection.Type)
-		}
-	}
-	return nil
-}
-
 func init() {
 	clienthooks.CommandOp = func(key string, command []byte) any { return Op{verb: verbCommand, key: key, value: command} }
 	clienthooks.WithCommand = func(command []byte) any {

@@ -312,7 +312,7 @@ func (n *conn) dial(address string) (*grpc.ClientConn, error) {
 func (c *Client) hello(n *conn, session *clientSession) *kvv1.ClientHello {
 	hello := &kvv1.ClientHello{
 		Format: wireFormat, ClusterId: c.topology.helloCluster(n), ClientId: session.id[:], MapEpoch: c.topology.epoch(),
-		NewestErrorKind: uint32(kverr.Newest), RoutesOnDemand: true,
+		RoutesOnDemand: true,
 	}
 	for _, p := range c.cfg.leasePrefixes {
 		hello.LeasePrefixes = append(hello.LeasePrefixes, []byte(p))

@@ -93,7 +93,7 @@ var (
 	// cluster other than the one passed to WithClusterID. See also ErrNotPrimary.
 	ErrWrongCluster = errors.New("wrong cluster")
 	// ErrNotPrimary means that the cluster is a standby, or has been demoted or replaced. It also
-	// matches ErrWrongCluster, which is the Error.Kind. Nodes of release 0.8.0 report only that.
+	// matches ErrWrongCluster, which is the Error.Kind.
 	ErrNotPrimary error = wrongClusterKind("not the primary")
 	// ErrUnauthenticated means that the nodes require a client certificate or an access
 	// token and did not receive a valid one; see LoadCertificates and WithAccessToken. A client

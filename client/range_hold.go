@@ -29,7 +29,6 @@ func (c *Client) holdRequest(v verb, reads []Keys, writes []Op, lastChanged stri
 	if v == verbUpdate {
 		req.Id = 1 + c.random.below(math.MaxUint64)
 		req.Writes = sampleOfWrites(writes, lastChanged)
-		req.WritesKnown = true
 	}
 	for len(req.Writes) > 1 && !c.fitsFrame(req) { // the ranges matter more
 		req.Writes = req.Writes[:len(req.Writes)/2]

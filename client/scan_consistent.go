@@ -43,9 +43,6 @@ var errNotKept = errors.New("a node could not keep the scan's snapshot")
 // maxAvoided bounds the further tries of a scan in a cluster whose disks are all low.
 const maxAvoided = 2
 
-// errNoSlotOrder ends a try that has met a node of release 0.8.0.
-var errNoSlotOrder = errors.New("a node of an older release cannot read in slot order at one moment; upgrade it, or pass Piecewise or ByKey")
-
 // snapshot is what a consistent scan knows about its views (RG2).
 type snapshot struct {
 	unchecked shardmap.Arc        // includes the slots of all views that were opened since the last check
@@ -103,10 +100,6 @@ func (s *scan) runConsistent(read func(*scan) error) error {
 		switch {
 		case failures > 0 && s.given == 0 && errors.Is(err, ErrTimeout):
 			return s.tooBusy(err)
-		case err == errNoSlotOrder && !s.count:
-			return &Error{Op: s.verb.String(), Kind: ErrFormat, Err: err}
-		case err == errNoSlotOrder:
-			s.bySlot = false
 		case err != errStartAgain && err != errRemovedExpired && err != errNotKept:
 			return err
 		}
@@ -168,9 +161,6 @@ func (s *scan) try(read func(*scan) error, hold *rangeHold) error {
 	}
 	trial.releaseSubstitutes()
 	s.given, s.avoid = trial.given, trial.avoid
-	if err == errNoSlotOrder && trial.confirmed && !s.count { // it is too late for the caller to read in another way
-		err = &Error{Op: s.verb.String(), Kind: ErrUnavailable, Err: err}
-	}
 	s.expiredBy, s.removesExpired = trial.expiredBy, trial.removesExpired
 	switch {
 	case s.ofSnapshot:

@@ -215,9 +215,6 @@ func (src *scanSource) acceptSlots(p *kvv1.NodeScanPage, also func([]*scanSource
 		}
 		return wire.ErrorFromProto(p.GetRefused()[0].GetError())
 	}
-	if failedCheck := p.GetCheck().GetVerdict() > verdictUnchanged; s.bySlot && !p.GetBySlot() && !failedCheck {
-		return errNoSlotOrder
-	}
 	if len(refused) > 0 {
 		node.health.Refused(s.client.now())
 		other := src.sibling(refused[0])

@@ -166,7 +166,7 @@ func (r *shardReader) request(to *route) *kvv1.ScanRequest {
 		Elements: s.elements, Summing: s.sums, KeysOnly: s.keysOnly, CountOnly: s.count, ForDelete: s.verb == verbDeleteRange,
 		Level: s.level, MinVersion: s.floor().most(r.arc), MaxAgeUs: s.maxAge,
 		AnyReplica: s.replicas != replicaLeader || r.retry.probe.try.relay,
-		AnyType:    true, // see checkTypes
+		AnyType:    !s.needsValues(),
 	}
 	if r.keepsPosition() {
 		req.Level, req.MaxAgeUs = kvv1.ReadLevel_READ_LEVEL_SESSION, 0
@@ -183,9 +183,6 @@ func (r *shardReader) receivePage(p *kvv1.ScanPage) error {
 	if p.GetError() != nil {
 		r.retry.updateRoutes(p.GetRecord(), p.GetLeader())
 		return wire.ErrorFromProto(p.GetError())
-	}
-	if err := s.checkTypes(p.GetItems()); err != nil {
-		return err
 	}
 	if !r.started {
 		r.version = p.GetVersion()

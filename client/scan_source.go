@@ -183,9 +183,6 @@ func (src *scanSource) close() {
 
 // afterFailure prepares the next attempt, or returns the error that ends the scan.
 func (src *scanSource) afterFailure(cause error, also func([]*scanSource)) error {
-	if cause == errNoSlotOrder {
-		return cause
-	}
 	if err := src.noteInterruption(cause); err != nil {
 		return err
 	}

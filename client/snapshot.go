@@ -27,7 +27,6 @@ type Snapshot struct {
 	at         Token
 	selections []Keys
 	checked    keyrange.Set
-	shared     bool // its token is from release 0.8.0, which has given other calls the same snapshots
 	closed     atomic.Bool
 }
 
@@ -175,7 +174,7 @@ func (s *Snapshot) Close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), snapshotCloseTimeout)
 	defer cancel()
-	if err := s.client.sendRelease(ctx, s.at.kept, s.shared); err != nil {
+	if err := s.client.sendRelease(ctx, s.at.kept, false); err != nil {
 		return &Error{Op: "close snapshot", Kind: ErrUnavailable, Err: fmt.Errorf("%v; the node drops the snapshot within five minutes", err)}
 	}
 	return nil

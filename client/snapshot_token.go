@@ -13,8 +13,8 @@ import (
 // The token of a Snapshot is the text of its Token, a period, and base64 of
 //
 //	+--------+--------+-----------------------------------------+---------------------------+
-//	| format | shared | selections: from and to, each with its  | CRC-32C of the Token's    |
-//	| u8 = 1 | u8     | length, first slot, end slot; all uvars | text and these bytes, BE  |
+//	| format | unused | selections: from and to, each with its  | CRC-32C of the Token's    |
+//	| u8 = 1 | u8 = 0 | length, first slot, end slot; all uvars | text and these bytes, BE  |
 //	+--------+--------+-----------------------------------------+---------------------------+
 const snapshotTokenFormat = 1
 
@@ -23,9 +23,6 @@ const snapshotTokenFormat = 1
 // It grants no permissions, but whoever has it can close the snapshot.
 func (s *Snapshot) Token() string {
 	b := []byte{snapshotTokenFormat, 0}
-	if s.shared {
-		b[1] = 1
-	}
 	b = appendSelections(b, s.selections)
 	position := s.at.String()
 	b = binary.BigEndian.AppendUint32(b, snapshotSum(position, b))
@@ -68,7 +65,7 @@ func parseSnapshot(token string) (_ *Snapshot, ok bool) {
 	if sum != snapshotSum(position, body) || body[0] != snapshotTokenFormat {
 		return nil, false
 	}
-	s := &Snapshot{at: at, shared: body[1] != 0}
+	s := &Snapshot{at: at}
 	for r := (tokenReader{rest: body[2:]}); len(r.rest) > 0; {
 		keys := Range(r.key(), r.key())
 		from, to := r.number(), r.number()

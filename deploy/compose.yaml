@@ -11,7 +11,7 @@
 name: ringfort
 
 x-image: &image
-  image: ringfort:0.9.0
+  image: ringfort:0.10.0
   pull_policy: never # The image is in no registry.
 
 x-member: &member

@@ -1,7 +1,7 @@
 # Generated from deploy/helm by make manifest (checksum da47017710d599cb). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
-# fields to where you have pushed the image from make dist VERSION=0.9.0. Then create certificates
+# fields to where you have pushed the image from make dist VERSION=0.10.0. Then create certificates
 # for the names of the service and the pods, which include the namespace:
 #
 #   NS=default
@@ -91,7 +91,7 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
         - name: kvnode
-          image: ringfort:0.9.0
+          image: ringfort:0.10.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -195,7 +195,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: kvctl
-          image: ringfort:0.9.0
+          image: ringfort:0.10.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -31,9 +31,6 @@ func ErrorToProto(err error) *kvv1.Error {
 		return nil
 	}
 	pb := &kvv1.Error{Kind: kvv1.ErrorKind(kindOf(err)), Message: clean(err.Error(), maxMessage)}
-	if pb.Kind == kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE { // where the manual of 0.8.0 says to look for it
-		pb.ExactKind = pb.Kind
-	}
 	pb.IncompleteCollection = errors.Is(err, ErrIncompleteCollection)
 	pb.LongReservation = errors.Is(err, kverr.ErrLongReservation)
 	pb.QuotaExceeded = errors.Is(err, kverr.ErrQuotaExceeded)
@@ -82,9 +79,7 @@ func ErrorFromProto(pb *kvv1.Error) error {
 		return nil
 	}
 	kind, message := kverr.Kind(pb.GetKind()), pb.GetMessage()
-	if known(pb.GetExactKind()) { // nodes of 0.8.0 send INVALID beside it
-		kind = kverr.Kind(pb.GetExactKind())
-	} else if !known(pb.GetKind()) {
+	if !known(pb.GetKind()) {
 		kind = kverr.OutcomeUnknown
 		message = fmt.Sprintf("error of unknown kind %d: %s", pb.GetKind(), message)
 	}

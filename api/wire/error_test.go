@@ -274,14 +274,3 @@ func TestAStatusHasTheTrueKindInItsDetails(t *testing.T) {
 		}
 	}
 }
-
-func TestWrongTypeIsExchangedWithTheLastRelease(t *testing.T) {
-	const wrongType = kvv1.ErrorKind_ERROR_KIND_WRONG_TYPE
-	if sent := ErrorToProto(kverr.WrongType); sent.GetExactKind() != wrongType {
-		t.Errorf("sent %v without exact_kind", sent)
-	}
-	received := ErrorFromProto(&kvv1.Error{Kind: kvv1.ErrorKind_ERROR_KIND_INVALID, ExactKind: wrongType})
-	if !errors.Is(received, kverr.WrongType) {
-		t.Errorf("received %#v", received)
-	}
-}

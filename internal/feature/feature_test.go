@@ -4,8 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -22,31 +20,6 @@ func read(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(text)
-}
-
-// Many constants have the same value, so only the source shows which one a row uses.
-func TestEveryLevelConstantHasARow(t *testing.T) {
-	declaration := regexp.MustCompile(`(?m)^(?:const |\t)([A-Z]\w*Level) +=`)
-	files, err := filepath.Glob("../../shardmap/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	table, checked := read(t, "table.go"), 0
-	for _, file := range files {
-		for _, match := range declaration.FindAllStringSubmatch(read(t, file), -1) {
-			name := match[1]
-			if name == "FirstLevel" || name == "OldestLevel" || name == "NewestLevel" {
-				continue
-			}
-			checked++
-			if !strings.Contains(table, "row(shardmap."+name+",") {
-				t.Errorf("shardmap.%s has no row in table.go", name)
-			}
-		}
-	}
-	if checked == 0 {
-		t.Error("found no constants in shardmap")
-	}
 }
 
 func TestAFeatureIsRefusedOnlyBelowItsVersion(t *testing.T) {

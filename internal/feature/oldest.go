@@ -12,7 +12,7 @@ var ErrClusterTooOld = errors.New("the cluster is too old")
 
 // WaysForward says what to do about a cluster that is too old. It names the release whose cluster
 // version is shardmap.OldestLevel.
-const WaysForward = "stop all nodes and start them with the new release, or upgrade to 0.8.0 and finish the upgrade there"
+const WaysForward = "stop all nodes and start them with the new release, or upgrade to 0.9.0 and finish the upgrade there"
 
 // RequireOldest keeps a client from using a cluster below shardmap.OldestLevel, whose nodes would
 // silently ignore parts of its requests. The kind is Unavailable, so that callers retry: a node that is

@@ -47,9 +47,6 @@ const (
 	WrongType       Kind = 26 // the key holds another type of value than the operation needs
 )
 
-// Newest is the highest kind. Nodes of 0.8.0 send it only to clients whose hello names it.
-const Newest = WrongType
-
 var kindNames = [...]string{
 	None: "no error", Invalid: "invalid request", WrongShard: "wrong shard", NotLeader: "not leader",
 	Unavailable: "unavailable", Overloaded: "overloaded", OutcomeUnknown: "outcome unknown",

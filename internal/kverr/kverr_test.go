@@ -48,9 +48,6 @@ func TestOnlyOutcomeUnknownMayHaveBeenApplied(t *testing.T) {
 }
 
 func TestEveryKindHasAName(t *testing.T) {
-	if last := Kinds()[len(Kinds())-1]; last != Newest {
-		t.Errorf("the newest kind is %v, not %v", last, Newest)
-	}
 	seen := make(map[string]Kind)
 	for _, k := range Kinds() {
 		name := k.String()

@@ -9,7 +9,7 @@ import (
 )
 
 // Next is the release that this source leads to. A build without a Version reports it with "-dev".
-const Next = "0.9.0"
+const Next = "0.10.0"
 
 // Set by the build with -ldflags -X; empty in a plain `go build`.
 var (

@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
 )
@@ -16,7 +15,7 @@ func (g *Guard) Restoring() error {
 	if g.o.Map == nil {
 		return nil
 	}
-	if m := g.o.Map(); restoring.IsFull(m.Restoring()) && feature.FencedRestores.EnabledAt(m.Level()) {
+	if m := g.o.Map(); restoring.IsFull(m.Restoring()) {
 		return errRestoring
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/control/catalog"
@@ -127,9 +126,6 @@ func (s *AccessService) SetAccess(ctx context.Context, req *adminv1.SetAccessReq
 
 // withDeletions returns a copy of a table that also records which users have been deleted.
 func (s *AccessService) withDeletions(was replica.Value, requested *adminv1.AccessTable) (*adminv1.AccessTable, error) {
-	if !feature.DeletedUsers.EnabledAt(s.Maps.Map().Level()) {
-		return requested, nil
-	}
 	stored := new(peerv1.VersionedAccess)
 	if was.Found {
 		var err error
@@ -150,16 +146,6 @@ func (s *AccessService) checkAccess(ctx context.Context, table *adminv1.AccessTa
 	}
 	if role := s.Maps.Map().Site().Role; role != shardmap.Primary {
 		return kverr.New(kverr.Conflict, "change users and roles on the primary; the role of this cluster is %s", role)
-	}
-	if len(table.GetDeletedUsers()) > 0 {
-		if err := feature.DeletedUsers.Require(s.Maps.Map().Level()); err != nil {
-			return err
-		}
-	}
-	if access.UsesNamespaces(table) {
-		if err := feature.Namespaces.Require(s.Maps.Map().Level()); err != nil {
-			return err
-		}
 	}
 	// The deletions are checked once they are merged, and make room if the table is full.
 	own := &adminv1.AccessTable{Mode: table.GetMode(), Users: table.GetUsers(), Roles: table.GetRoles()}

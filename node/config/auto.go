@@ -3,9 +3,6 @@ package config
 import (
 	"fmt"
 	"time"
-
-	"github.com/ringfort/ringfort/internal/feature"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // This file has the settings whose default is auto, because no number would mean the same.
@@ -97,22 +94,3 @@ func orAuto[T int | int64 | time.Duration](kind func(func(*Config) *T) func(*Con
 }
 
 func isAuto(value any) bool { return value == int(Auto) || value == int64(Auto) }
-
-// CheckStorable returns an error if some nodes of a cluster at the given version could not read a
-// normalized cluster setting.
-func CheckStorable(name, value string, clusterVersion int) error {
-	if s, err := findLive(name); err != nil || !isAuto(s.valueOf(value)) {
-		return err
-	}
-	if err := feature.AutoSettings.Require(clusterVersion); err != nil {
-		return kverr.New(kverr.Conflict, "%w; until then, kvctl settings reset %s returns to each node's own value", err, name)
-	}
-	return nil
-}
-
-// valueOf returns what a live setting makes of a valid text.
-func (s setting) valueOf(text string) any {
-	var c Config
-	_ = s.set(&c, text)
-	return s.live(&c)
-}

@@ -1,14 +1,12 @@
 package config
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/ringfort/ringfort/internal/kverr"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/internal/feature"
 )
 
 func explainOn(t *testing.T, memory uint64, args ...string) *Config {
@@ -59,28 +57,12 @@ func TestANegativeNumberIsNotAuto(t *testing.T) {
 	}
 }
 
-func TestAutoAgreesWithTheDefaultsOfOlderNodes(t *testing.T) {
-	shared := explainOn(t, 0).Shared()
-	for name, want := range map[string]string{"split-load": "10000", "verify-rate": "16777216"} {
-		if shared[name] != want {
-			t.Errorf("%s is reported as %s, want %s", name, shared[name], want)
-		}
-	}
-}
-
-func TestAutoIsStoredOnlyIfAllNodesCanReadIt(t *testing.T) {
-	const before = shardmap.AutoSettingsLevel - 1
-	for _, name := range []string{"snapshot-rate", "split-load", "verify-rate"} {
-		if err := CheckStorable(name, "auto", before); !errors.Is(err, kverr.Conflict) {
-			t.Errorf("%s during an upgrade: %v", name, err)
-		}
-		if err := CheckStorable(name, "auto", shardmap.AutoSettingsLevel); err != nil {
-			t.Errorf("%s after the upgrade: %v", name, err)
-		}
-	}
-	for name, value := range map[string]string{"history-bytes": "auto", "copysets": "auto", "snapshot-rate": "64MiB", "split-load": ""} {
-		if err := CheckStorable(name, value, before); err != nil {
-			t.Errorf("%s %q, which older nodes know: %v", name, value, err)
+func TestAutoDiffersFromANumberOnceOlderNodesAreGone(t *testing.T) {
+	c := explainOn(t, 0)
+	during, after := c.Shared(feature.SharedAuto.Level-1), c.Shared(feature.SharedAuto.Level)
+	for name, number := range map[string]string{"split-bytes": "68719476736", "split-load": "10000", "verify-rate": "16777216"} {
+		if during[name] != number || after[name] != "auto" {
+			t.Errorf("%s is reported as %s during an upgrade and as %s afterward, want %s and auto", name, during[name], after[name], number)
 		}
 	}
 }

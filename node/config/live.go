@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/text/spelling"
 	"github.com/ringfort/ringfort/shardmap"
@@ -47,7 +48,7 @@ func (c *Config) Live() (live []LiveSetting) {
 
 // Shared returns the settings that should be equal on all nodes, by flag name. If they differ,
 // the behavior of the cluster depends on which node leads.
-func (c *Config) Shared() map[string]string {
+func (c *Config) Shared(clusterVersion int) map[string]string {
 	shared := make(map[string]string)
 	for _, s := range settings {
 		if !s.shared {
@@ -55,7 +56,10 @@ func (c *Config) Shared() map[string]string {
 		}
 		value := s.live(c)
 		if isAuto(value) {
-			value = s.sharedAuto
+			value = "auto"
+			if !feature.SharedAuto.EnabledAt(clusterVersion) {
+				value = s.sharedAuto
+			}
 		}
 		shared[s.name] = plainText(value) // in one form on all nodes, for comparison
 	}

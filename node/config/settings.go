@@ -25,7 +25,7 @@ type setting struct {
 	live func(*Config) any
 	// shared marks a live setting that should be equal on all nodes.
 	shared bool
-	// sharedAuto is what a node reports for auto, so that it agrees with one of 0.8.0 that has the default.
+	// sharedAuto is what nodes of 0.9.0 report for auto. All nodes do so until the upgrade is finished.
 	sharedAuto any
 	// autoSize returns what auto means for a size that depends on the process's memory.
 	autoSize func(memory uint64) uint64

@@ -1,6 +1,10 @@
 package config
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ringfort/ringfort/shardmap"
+)
 
 func TestEachSharedSettingFollowsItsFlag(t *testing.T) {
 	flags := map[string]string{
@@ -13,7 +17,7 @@ func TestEachSharedSettingFollowsItsFlag(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if shared := c.Shared(); shared[flag] != value || len(shared) != len(flags) {
+		if shared := c.Shared(shardmap.NewestLevel); shared[flag] != value || len(shared) != len(flags) {
 			t.Errorf("with --%s %s, the shared settings are %v", flag, value, shared)
 		}
 	}

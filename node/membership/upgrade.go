@@ -8,7 +8,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/views"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/control/registry"
 	"github.com/ringfort/ringfort/shardmap"
@@ -52,11 +51,6 @@ func (r *Registrar) finishUpgrade(ctx context.Context, without []string) (was in
 	if m.Level() < shardmap.OldestLevel { // a higher version would skip the migration
 		return 0, kverr.New(kverr.Unavailable, "the cluster is still being migrated to cluster version %d: see the log of node %s, and try again",
 			shardmap.OldestLevel, r.o.Self.Name)
-	}
-	// Such a cluster has served clients during its restore. It would close now, and resuming would overwrite their writes.
-	if mark := m.Restoring(); mark != "" && !feature.FencedRestores.EnabledAt(m.Level()) && feature.FencedRestores.EnabledAt(r.o.NewestLevel) {
-		return 0, kverr.New(kverr.Conflict, "the cluster version remains %d because the restore of backup %s is unfinished: "+
-			"run kvctl backup abandon-restore --keep-keys, and restore what is missing with --if-absent", m.Level(), mark)
 	}
 	nodes := slices.DeleteFunc(slices.Clone(m.Nodes()), func(node shardmap.Node) bool { return slices.Contains(without, string(node.ID)) })
 	var behind []string

@@ -120,7 +120,8 @@ func (rep *Reporter) Status() *adminv1.NodeStatusResponse {
 		Node: wire.NodeToProto(rep.o.Self), ClusterId: rep.o.Dir.ClusterID(), Version: rep.o.Version,
 		MapEpoch: rep.o.Maps.Map().Epoch(), Phase: rep.o.Agent.Phase(), AdminAddress: rep.o.AdminAddress, UptimeUs: rep.uptimeMicros(),
 		Links: rep.links(), NewestLevel: uint32(rep.o.NewestLevel),
-		Identifies: rep.o.Config.Identifies(), Refusals: rep.o.Gate.Refusals(), Divergences: rep.o.Verifications.Divergences(), SharedSettings: rep.o.Settings.Current().Shared(),
+		Identifies: rep.o.Config.Identifies(), Refusals: rep.o.Gate.Refusals(), Divergences: rep.o.Verifications.Divergences(),
+		SharedSettings: rep.o.Settings.Current().Shared(rep.o.Maps.Map().Level()),
 	}
 	resp.RefusedScans, resp.RefusedWatches = rep.o.KV.Refusals()
 	resp.RefusedCommands = rep.o.Ports.Refusals().Repeated()

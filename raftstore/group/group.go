@@ -117,12 +117,9 @@ func (g *Group) Health() *diskhealth.Replica { return g.health }
 // Applying reports whether the apply loop is busy.
 func (g *Group) Applying() bool { return g.applying.Load() }
 
-// LoadMiddle is the slot from which on about half of the keys lie that were served here lately. It
-// is 0 where a split would not share the work: nearly all are of one slot, or there were too few.
-func (g *Group) LoadMiddle() shardmap.Slot { return g.served.Middle(g.Record().Arc) }
-
-// WriteMiddle is like LoadMiddle, but counts only writes. It is 0 if they have become too rare to
-// fill the request table.
+// WriteMiddle is the slot from which on about half of the keys lie that were written here lately. It is 0
+// where a split would not share the work: nearly all are of one slot, or they have become too rare to fill
+// the request table.
 func (g *Group) WriteMiddle() shardmap.Slot {
 	if g.applied.Current().RequestFill.Overdue(g.role.ShardNow()) {
 		return 0
@@ -133,7 +130,7 @@ func (g *Group) WriteMiddle() shardmap.Slot {
 // CensusNotes returns where the replica may have new etcd namespaces.
 func (g *Group) CensusNotes() *census.Notes { return &g.census }
 
-// EphemeralMiddle is like LoadMiddle, but counts the shard's ephemeral keys.
+// EphemeralMiddle is like WriteMiddle, but counts the shard's ephemeral keys.
 func (g *Group) EphemeralMiddle() shardmap.Slot { return g.ephemeral.Middle() }
 
 // SampledSlots returns the slots of a sample of the keys that were served here most recently.

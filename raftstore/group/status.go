@@ -100,7 +100,7 @@ func (g *Group) problem() string {
 		return "rejecting writes: a majority of the shard's replicas are out of disk space"
 	case time.Since(time.Unix(0, g.lastFault.Load())) < faultShownFor:
 		return "a command on a collection has failed internally; see the node's log, and run kvctl cluster verify" // see health.Replica.Impaired
-	case g.role.Serves() && g.ephemeral.Full(state.RulesAt(g.env.Writes.Engine.ClusterVersion())):
+	case g.role.Serves() && g.ephemeral.Full(state.NewestRules):
 		return "rejecting new ephemeral keys: " + state.EphemeralFull.String() // package health recognizes this beginning
 	}
 	return ""

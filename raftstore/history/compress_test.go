@@ -16,7 +16,7 @@ import (
 
 func newCompressingFixture(t *testing.T) *fixture {
 	f := newFixture(t, vfs.NewMem())
-	f.compress.Store(true)
+	f.compressible = true
 	return f
 }
 
@@ -38,10 +38,10 @@ func (f *fixture) firstFile() []byte {
 	return contents
 }
 
-func TestFramesAreCompressedOnlyOnceThatIsAllowed(t *testing.T) {
+func TestFramesAreCompressedOnlyIfThatSavesSpace(t *testing.T) {
 	f := newFixture(t, vfs.NewMem())
-	for i, want := range []byte{plainFormat, compressedFormat} {
-		f.compress.Store(want == compressedFormat)
+	for i, want := range []byte{compressedFormat, plainFormat} {
+		f.compressible = want == compressedFormat
 		span := Span{ring, uint64(10 * i), uint64(10*i + 10)}
 		f.fill(span, "k")
 		if stored := f.formats(f.firstFile()); stored[i] != want {

@@ -65,8 +65,7 @@ func TestHF1_ReadsAndCopiesAreExactAcrossSplitsAndMerges(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			f, peer := newFixture(t, vfs.NewMem()), newFixture(t, vfs.NewMem())
-			f.compress.Store(seed&1 != 0)
-			peer.compress.Store(seed&2 != 0)
+			f.compressible = seed%2 == 1
 			last := evolve(f, rng)
 			f.wantHistory(Span{ring, 0, last})
 			f.must(peer.fetchFrom(f, right, last))

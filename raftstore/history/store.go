@@ -15,7 +15,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// Options configure a Store. All but Purged and Compress are required. The functions are called often, and must not block.
+// Options configure a Store. All but Purged are required. The functions are called often, and must not block.
 type Options struct {
 	FS  vfs.FS
 	Dir string
@@ -25,9 +25,7 @@ type Options struct {
 	Now func(shardmap.Arc) uint64
 	// Purged returns the latest purge.
 	Purged func() shardmap.PurgeFloors
-	// Compress reports whether frames may be written and exported in the compressed format.
-	Compress func() bool
-	Logger   *slog.Logger
+	Logger *slog.Logger
 }
 
 // Store is the history files of a node. It is safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"sync/atomic"
@@ -30,8 +31,9 @@ type fixture struct {
 	t        testing.TB
 	limit    atomic.Int64
 	now      atomic.Uint64
-	compress atomic.Bool
 	appended []state.Change
+	// compressible replaces the random values that are added with repeated bytes.
+	compressible bool
 }
 
 const keep = 24 * time.Hour
@@ -49,9 +51,8 @@ func newFixtureIn(t testing.TB, fs vfs.FS, dir string) *fixture {
 func (f *fixture) open(fs vfs.FS, dir string) {
 	s, err := Open(Options{
 		FS: fs, Dir: dir, Logger: slog.New(slog.DiscardHandler),
-		Limits:   func() Limits { return Limits{Keep: keep, Bytes: f.limit.Load()} },
-		Now:      func(shardmap.Arc) uint64 { return f.now.Load() },
-		Compress: f.compress.Load,
+		Limits: func() Limits { return Limits{Keep: keep, Bytes: f.limit.Load()} },
+		Now:    func(shardmap.Arc) uint64 { return f.now.Load() },
 	})
 	f.must(err)
 	f.Store = s
@@ -69,11 +70,13 @@ func (f *fixture) must(err error) {
 	}
 }
 
-// puts returns one change for each version of a span.
+// puts returns one change for each version of a span. The values are random, so they keep their size on disk.
 func puts(span Span, prefix string, valueBytes int) (made []state.Change) {
+	random := rand.NewChaCha8([32]byte{byte(span.After), byte(span.After >> 8)})
 	for version, n := span.After+1, span.After; version <= span.UpTo; n++ {
 		if key := fmt.Appendf(nil, "%s%d", prefix, n); span.Slots.Contains(shardmap.SlotOf(key)) {
-			value := slices.Repeat([]byte{byte(version)}, valueBytes)
+			value := make([]byte, valueBytes)
+			_, _ = random.Read(value)
 			made = append(made, state.Change{Kind: state.ChangePut, Version: version, Key: key, Value: value})
 			version++
 		}
@@ -82,6 +85,9 @@ func puts(span Span, prefix string, valueBytes int) (made []state.Change) {
 }
 
 func (f *fixture) add(span Span, made []state.Change) {
+	for i := 0; i < len(made) && f.compressible; i++ {
+		made[i].Value = slices.Repeat([]byte{byte(made[i].Version)}, len(made[i].Value))
+	}
 	f.appended = append(f.appended, made...)
 	f.Append(span, []changes.Entry{changes.NewEntry(made, nil)})
 }

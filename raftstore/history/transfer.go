@@ -24,8 +24,7 @@ func (s *Store) Export(ctx context.Context, span Span) (frames []byte, upTo uint
 	for i := range page.Changes {
 		b = changes.AppendChange(b, &page.Changes[i])
 	}
-	finish := s.newFinisher()
-	return finish(b, Span{span.Slots, span.After, page.UpTo}), page.UpTo, nil
+	return new(compressor).finishFrame(b, Span{span.Slots, span.After, page.UpTo}), page.UpTo, nil
 }
 
 // Import durably adds a span as one file. It calls next for what another node exports after a version.

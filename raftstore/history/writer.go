@@ -21,7 +21,7 @@ type writer struct {
 	begun    uint64    // a version near the first one in the file
 	bytes    int64
 	unsynced bool
-	finish   func(b []byte, span Span) []byte
+	frames   compressor
 }
 
 // newWriter creates a file for first and the spans that follow it.
@@ -32,18 +32,7 @@ func (s *Store) newWriter(first Span) (*writer, error) {
 		return nil, err
 	}
 	paced := vfs.NewSyncingFile(out, vfs.SyncingFileOptions{BytesPerSync: writebackBytes})
-	return &writer{indexer: newIndexer(first), number: number, out: out, paced: paced, begun: first.UpTo, finish: s.newFinisher()}, nil
-}
-
-// newFinisher returns a function that finishes a sequence of frames in the best format that is allowed.
-func (s *Store) newFinisher() func(b []byte, span Span) []byte {
-	var c compressor
-	return func(b []byte, span Span) []byte {
-		if s.opts.Compress != nil && s.opts.Compress() {
-			return c.finishFrame(b, span)
-		}
-		return finishFrame(b, plainFormat, span)
-	}
+	return &writer{indexer: newIndexer(first), number: number, out: out, paced: paced, begun: first.UpTo}, nil
 }
 
 // append extends the file up to a version. It returns the buffer for reuse.
@@ -66,7 +55,7 @@ func (w *writer) append(buffer []byte, entries []changes.Entry, upTo uint64) ([]
 }
 
 func (w *writer) writeFrame(b []byte, upTo uint64) error {
-	n, err := w.paced.Write(w.finish(b, Span{w.Slots, w.UpTo, upTo}))
+	n, err := w.paced.Write(w.frames.finishFrame(b, Span{w.Slots, w.UpTo, upTo}))
 	w.bytes += int64(n)
 	w.unsynced = true
 	if err == nil {

@@ -14,8 +14,7 @@ const (
 	ChangeDeadline ChangeKind = 4
 	// ChangeCollection creates a collection or changes its elements. Its value is a collection.Patch.
 	ChangeCollection ChangeKind = 5
-	// ChangeFlush deletes all keys that have the database and the slot of its key; see FlushOf. It exists
-	// only from cluster version 9 on.
+	// ChangeFlush deletes all keys that have the database and the slot of its key; see FlushOf.
 	ChangeFlush ChangeKind = 6
 )
 

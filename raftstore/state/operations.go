@@ -51,7 +51,7 @@ const (
 	OpUnindex OpKind = 15
 	// OpReplay applies the [Replay] in its value. It comes from nodes.
 	OpReplay OpKind = 16
-	// OpFlush repeats a ChangeFlush. It occurs only in a [Replay], and only from cluster version 9 on.
+	// OpFlush repeats a ChangeFlush. It occurs only in a [Replay].
 	OpFlush OpKind = 17
 
 	lastOp = OpUnindex // of those that fit into the head of an encoded operation
@@ -160,7 +160,7 @@ type Op struct {
 	Step       *Step
 	KeyOwner   *KeyOwner
 	Request    RequestID
-	// RestoreFence is that of the restore which makes the write; see ClosedSlots. From cluster version 9 on.
+	// RestoreFence is that of the restore which makes the write; see ClosedSlots.
 	RestoreFence uint64
 }
 

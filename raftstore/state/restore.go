@@ -7,7 +7,7 @@ import (
 )
 
 // RestoreSwitch is a log entry of its own that closes slots for a restore, changes who may write them, or
-// opens them again (BK9). It requires shardmap.FencedRestoreLevel.
+// opens them again (BK9).
 type RestoreSwitch struct {
 	// Epoch is a version of the system shard. It must exceed that of the last switch, so that a delayed one
 	// has no effect.

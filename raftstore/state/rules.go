@@ -1,9 +1,6 @@
 package state
 
-import (
-	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
-)
+import "github.com/ringfort/ringfort/internal/collection"
 
 // Rules selects how an entry is applied. Replicas learn of a new cluster version at different times,
 // and may replay old entries, so the proposer writes its choice into each entry.
@@ -18,17 +15,8 @@ const (
 	Rules9 = Rules7 + 1 // larger shards have larger tables; see Room
 )
 
-// NewestRules are those of new entries once an upgrade is finished. The others remain for entries and
-// intents that are on disk.
+// NewestRules are those of new entries. The others remain for entries and intents that are on disk.
 const NewestRules = Rules9
-
-// RulesAt returns the rules of new entries at a cluster version.
-func RulesAt(level int) Rules {
-	if feature.OneShard.EnabledAt(level) {
-		return Rules9
-	}
-	return Rules7
-}
 
 // rulesMask covers what rules add to the format of an entry or an intent. The bit between is formatPrevious.
 const rulesMask = 0x58

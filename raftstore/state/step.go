@@ -62,7 +62,7 @@ const (
 // can be checked before the commit (docs/design/snapshots.md).
 const StepBeginLocked StepKind = 14
 
-// The steps that prepare a flush, which need shardmap.FlushLevel. Their verdict is Aborted if another flush
+// The steps that prepare a flush. Their verdict is Aborted if another flush
 // has a lock in the way. Otherwise Detail.Number is the version of the lock. They have no Vote while
 // transactions still have locks on its keys. With a Vote, StepResult.Applied counts the slots that have keys.
 const (

@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/history"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
@@ -158,8 +157,6 @@ func (e *Engine) openHistory(c *Callbacks) (err error) {
 	files := e.unopenedHistory()
 	e.history, err = history.Open(history.Options{
 		FS: files.FS, Dir: files.Dir, Limits: c.HistoryLimits, Now: c.HistoryTime, Purged: c.Purged, Logger: e.opts.Logger,
-		// The stored version has already shut out the releases that could not read the files.
-		Compress: func() bool { return feature.CompressedHistory.EnabledAt(e.ClusterVersion()) },
 	})
 	if err != nil {
 		return err

@@ -51,7 +51,6 @@ type Shard interface {
 // Options configure a Coordinator.
 type Options struct {
 	Shards     Shards
-	Level      func() int     // the cluster version
 	Locks      *locks.Monitor // of this node's replicas
 	Random     io.Reader      // seeds the attempt ids; only New reads it
 	Failpoints *failpoint.Set // may be nil

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/backoff"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -35,8 +34,8 @@ var errTryAgain = errors.New("another flush, a split or an election has interfer
 // disjoint. It gives up everything when ctx ends. An error of any kind but OutcomeUnknown means that
 // nothing was deleted or will be.
 func (c *Coordinator) Flush(ctx context.Context, databases state.Databases, slots []shardmap.Arc) error {
-	if err := feature.Flushes.Require(c.opts.Level()); err != nil || len(slots) == 0 {
-		return err
+	if len(slots) == 0 {
+		return nil
 	}
 	deadline := time.Now().Add(flushTimeout)
 	retries := backoff.Policy{First: retryPause, Longest: time.Second}

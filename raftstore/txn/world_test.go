@@ -77,7 +77,7 @@ func newWorld(t testing.TB, shards int) *world {
 		w.shards = append(w.shards, w.load(arc.From))
 	}
 	var err error
-	w.Coordinator, err = New(Options{Shards: w, Level: func() int { return shardmap.NewestLevel }, Locks: w.monitor, Random: rand.NewChaCha8([32]byte{})})
+	w.Coordinator, err = New(Options{Shards: w, Locks: w.monitor, Random: rand.NewChaCha8([32]byte{})})
 	w.must(err)
 	return w
 }

@@ -24,6 +24,7 @@ type Release struct {
 var Releases = []Release{
 	{"0.1.0", "29ead54", 1}, {"0.2.0", "5cb3364", 2}, {"0.3.0", "c907879", 3}, {"0.4.0", "829fd31", 4},
 	{"0.5.0", "3d2d5c2", 5}, {"0.6.0", "c97c766", 6}, {"0.7.0", "72d4096", 7}, {"0.8.0", "c936eb8", 8},
+	{"0.9.0", "1e144ba", 9},
 }
 
 // LastRelease returns the only release from which a cluster can be upgraded node by node.

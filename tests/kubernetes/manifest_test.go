@@ -27,7 +27,7 @@ const (
 
 const manifestHeader = `#
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
-# fields to where you have pushed the image from make dist VERSION=0.9.0. Then create certificates
+# fields to where you have pushed the image from make dist VERSION=0.10.0. Then create certificates
 # for the names of the service and the pods, which include the namespace:
 #
 #   NS=default

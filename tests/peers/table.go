@@ -15,7 +15,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/internal/workload"
 	"github.com/ringfort/ringfort/node/membership/formation"
-	"github.com/ringfort/ringfort/shardmap"
 	"github.com/ringfort/ringfort/tests/peers/internal/proc"
 )
 
@@ -97,7 +96,7 @@ func (b *tableBench) chooseFleet() (fleet []*contender, _ error) {
 			return nil, err
 		}
 		// A local cluster would otherwise get more shards than kvctl cluster init chooses.
-		shards := cmp.Or(v.Shards, formation.DefaultShards(3, formation.DefaultReplicationFactor, shardmap.NewestLevel, 0))
+		shards := cmp.Or(v.Shards, formation.DefaultShards(3, formation.DefaultReplicationFactor, 0))
 		start := ringfortStarter(local.Config{Nodes: 3, Shards: shards, NodeFlags: v.nodeFlags()})
 		b.builds = append(b.builds, &contender{name: v.Name, version: version, binary: binary, keys: b.Keys, start: start})
 	}

@@ -289,8 +289,8 @@ type AccessTable struct {
 	Mode  AccessMode             `protobuf:"varint,1,opt,name=mode,proto3,enum=admin.v1.AccessMode" json:"mode,omitempty"`
 	Users []*AccessUser          `protobuf:"bytes,2,rep,name=users,proto3" json:"users,omitempty"`
 	Roles []*AccessRole          `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
-	// The cluster maintains the next two fields, from cluster version 9 on. SetAccess can add to them, as
-	// a restore does, but never takes anything away.
+	// The cluster maintains the next two fields. SetAccess can add to them, as a restore does, but never
+	// takes anything away.
 	DeletedUsers []*DeletedUser `protobuf:"bytes,4,rep,name=deleted_users,json=deletedUsers,proto3" json:"deleted_users,omitempty"`
 	// The latest deletion that was dropped from deleted_users to bound the table. It counts as a
 	// deletion of every user who is created later.
@@ -2702,8 +2702,6 @@ type ClusterStatusResponse struct {
 	Reshard *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
 	// Absent if no storage quota needs attention.
 	Quotas *QuotaSummary `protobuf:"bytes,126,opt,name=quotas,proto3" json:"quotas,omitempty"`
-	// Always absent.
-	LayoutAdvice *LayoutAdvice `protobuf:"bytes,120,opt,name=layout_advice,json=layoutAdvice,proto3" json:"layout_advice,omitempty"`
 	// Absent if the cluster has never split a shard by itself.
 	LastSplit     *LastSplit `protobuf:"bytes,140,opt,name=last_split,json=lastSplit,proto3" json:"last_split,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2827,13 +2825,6 @@ func (x *ClusterStatusResponse) GetReshard() *ReshardProgress {
 func (x *ClusterStatusResponse) GetQuotas() *QuotaSummary {
 	if x != nil {
 		return x.Quotas
-	}
-	return nil
-}
-
-func (x *ClusterStatusResponse) GetLayoutAdvice() *LayoutAdvice {
-	if x != nil {
-		return x.LayoutAdvice
 	}
 	return nil
 }
@@ -4111,8 +4102,6 @@ type NodeStatusResponse struct {
 	Reshard *ReshardProgress `protobuf:"bytes,119,opt,name=reshard,proto3" json:"reshard,omitempty"`
 	// Absent if no storage quota needs attention.
 	Quotas *QuotaSummary `protobuf:"bytes,126,opt,name=quotas,proto3" json:"quotas,omitempty"`
-	// Always absent.
-	LayoutAdvice *LayoutAdvice `protobuf:"bytes,120,opt,name=layout_advice,json=layoutAdvice,proto3" json:"layout_advice,omitempty"`
 	// Only the leader of the system shard reports it.
 	LastSplit     *LastSplit `protobuf:"bytes,140,opt,name=last_split,json=lastSplit,proto3" json:"last_split,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4390,13 +4379,6 @@ func (x *NodeStatusResponse) GetReshard() *ReshardProgress {
 func (x *NodeStatusResponse) GetQuotas() *QuotaSummary {
 	if x != nil {
 		return x.Quotas
-	}
-	return nil
-}
-
-func (x *NodeStatusResponse) GetLayoutAdvice() *LayoutAdvice {
-	if x != nil {
-		return x.LayoutAdvice
 	}
 	return nil
 }
@@ -6539,7 +6521,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x03 \x01(\rR\x11replicationFactor\x12%\n" +
 	"\x05nodes\x18\x04 \x03(\v2\x0f.kv.v1.NodeInfoR\x05nodes\x12\x18\n" +
 	"\aresumed\x18\x05 \x01(\bR\aresumed\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xc5\x05\n" +
+	"\x14ClusterStatusRequest\"\x9d\x05\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -6555,10 +6537,9 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"deleteJobs\x121\n" +
 	"\astandby\x18b \x01(\v2\x17.admin.v1.StandbyStatusR\astandby\x123\n" +
 	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12.\n" +
-	"\x06quotas\x18~ \x01(\v2\x16.admin.v1.QuotaSummaryR\x06quotas\x12;\n" +
-	"\rlayout_advice\x18x \x01(\v2\x16.admin.v1.LayoutAdviceR\flayoutAdvice\x123\n" +
+	"\x06quotas\x18~ \x01(\v2\x16.admin.v1.QuotaSummaryR\x06quotas\x123\n" +
 	"\n" +
-	"last_split\x18\x8c\x01 \x01(\v2\x13.admin.v1.LastSplitR\tlastSplit\"\xaf\n" +
+	"last_split\x18\x8c\x01 \x01(\v2\x13.admin.v1.LastSplitR\tlastSplitJ\x04\bx\x10yR\rlayout_advice\"\xaf\n" +
 	"\n" +
 	"\vNodeSummary\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1c\n" +
@@ -6699,7 +6680,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\vfrom_leader\x18\x06 \x01(\bR\n" +
 	"fromLeader\")\n" +
 	"\x11NodeStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xcb\r\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xa3\r\n" +
 	"\x12NodeStatusResponse\x12#\n" +
 	"\x04node\x18\x01 \x01(\v2\x0f.kv.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -6740,13 +6721,12 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x04pace\x18G \x01(\v2\x12.admin.v1.NodePaceR\x04pace\x12>\n" +
 	"\x0eshared_restore\x18| \x01(\v2\x17.admin.v1.SharedRestoreR\rsharedRestore\x123\n" +
 	"\areshard\x18w \x01(\v2\x19.admin.v1.ReshardProgressR\areshard\x12.\n" +
-	"\x06quotas\x18~ \x01(\v2\x16.admin.v1.QuotaSummaryR\x06quotas\x12;\n" +
-	"\rlayout_advice\x18x \x01(\v2\x16.admin.v1.LayoutAdviceR\flayoutAdvice\x123\n" +
+	"\x06quotas\x18~ \x01(\v2\x16.admin.v1.QuotaSummaryR\x06quotas\x123\n" +
 	"\n" +
 	"last_split\x18\x8c\x01 \x01(\v2\x13.admin.v1.LastSplitR\tlastSplit\x1aA\n" +
 	"\x13SharedSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\bx\x10yR\rlayout_advice\"\xb4\x01\n" +
 	"\rHistoryStatus\x12\x17\n" +
 	"\akeep_us\x18\x01 \x01(\x04R\x06keepUs\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
@@ -6948,7 +6928,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\x18VERIFY_STAGE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14VERIFY_STAGE_WAITING\x10\x01\x12\x16\n" +
 	"\x12VERIFY_STAGE_TAKEN\x10\x02\x12\x17\n" +
-	"\x13VERIFY_STAGE_HASHED\x10\x032\xe5\x12\n" +
+	"\x13VERIFY_STAGE_HASHED\x10\x032\x99\x12\n" +
 	"\x05Admin\x125\n" +
 	"\x04Init\x12\x15.admin.v1.InitRequest\x1a\x16.admin.v1.InitResponse\x12P\n" +
 	"\rClusterStatus\x12\x1e.admin.v1.ClusterStatusRequest\x1a\x1f.admin.v1.ClusterStatusResponse\x12G\n" +
@@ -6985,8 +6965,7 @@ const file_admin_v1_admin_proto_rawDesc = "" +
 	"\tSetAccess\x12\x1a.admin.v1.SetAccessRequest\x1a\x1b.admin.v1.SetAccessResponse\x12D\n" +
 	"\tCreateCut\x12\x1a.admin.v1.CreateCutRequest\x1a\x1b.admin.v1.CreateCutResponse\x12>\n" +
 	"\aReadCut\x12\x18.admin.v1.ReadCutRequest\x1a\x19.admin.v1.ReadCutResponse\x12;\n" +
-	"\x06EndCut\x12\x17.admin.v1.EndCutRequest\x1a\x18.admin.v1.EndCutResponse\x12J\n" +
-	"\vMarkRestore\x12\x1c.admin.v1.MarkRestoreRequest\x1a\x1d.admin.v1.MarkRestoreResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
+	"\x06EndCut\x12\x17.admin.v1.EndCutRequest\x1a\x18.admin.v1.EndCutResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_admin_v1_admin_proto_rawDescOnce sync.Once
@@ -7095,29 +7074,26 @@ var file_admin_v1_admin_proto_goTypes = []any{
 	(*StandbyStatus)(nil),                // 89: admin.v1.StandbyStatus
 	(*ReshardProgress)(nil),              // 90: admin.v1.ReshardProgress
 	(*QuotaSummary)(nil),                 // 91: admin.v1.QuotaSummary
-	(*LayoutAdvice)(nil),                 // 92: admin.v1.LayoutAdvice
-	(*LastSplit)(nil),                    // 93: admin.v1.LastSplit
-	(*SetAsideReplica)(nil),              // 94: admin.v1.SetAsideReplica
-	(*TrafficRequest)(nil),               // 95: admin.v1.TrafficRequest
-	(*HistoryRequest)(nil),               // 96: admin.v1.HistoryRequest
-	(*SlowRequestsRequest)(nil),          // 97: admin.v1.SlowRequestsRequest
-	(*CacheLeasesRequest)(nil),           // 98: admin.v1.CacheLeasesRequest
-	(*RecreateShardRequest)(nil),         // 99: admin.v1.RecreateShardRequest
-	(*SetReplicationFactorRequest)(nil),  // 100: admin.v1.SetReplicationFactorRequest
-	(*CreateCutRequest)(nil),             // 101: admin.v1.CreateCutRequest
-	(*ReadCutRequest)(nil),               // 102: admin.v1.ReadCutRequest
-	(*EndCutRequest)(nil),                // 103: admin.v1.EndCutRequest
-	(*MarkRestoreRequest)(nil),           // 104: admin.v1.MarkRestoreRequest
-	(*TrafficResponse)(nil),              // 105: admin.v1.TrafficResponse
-	(*HistoryResponse)(nil),              // 106: admin.v1.HistoryResponse
-	(*SlowRequestsResponse)(nil),         // 107: admin.v1.SlowRequestsResponse
-	(*CacheLeasesResponse)(nil),          // 108: admin.v1.CacheLeasesResponse
-	(*RecreateShardResponse)(nil),        // 109: admin.v1.RecreateShardResponse
-	(*SetReplicationFactorResponse)(nil), // 110: admin.v1.SetReplicationFactorResponse
-	(*CreateCutResponse)(nil),            // 111: admin.v1.CreateCutResponse
-	(*ReadCutResponse)(nil),              // 112: admin.v1.ReadCutResponse
-	(*EndCutResponse)(nil),               // 113: admin.v1.EndCutResponse
-	(*MarkRestoreResponse)(nil),          // 114: admin.v1.MarkRestoreResponse
+	(*LastSplit)(nil),                    // 92: admin.v1.LastSplit
+	(*SetAsideReplica)(nil),              // 93: admin.v1.SetAsideReplica
+	(*TrafficRequest)(nil),               // 94: admin.v1.TrafficRequest
+	(*HistoryRequest)(nil),               // 95: admin.v1.HistoryRequest
+	(*SlowRequestsRequest)(nil),          // 96: admin.v1.SlowRequestsRequest
+	(*CacheLeasesRequest)(nil),           // 97: admin.v1.CacheLeasesRequest
+	(*RecreateShardRequest)(nil),         // 98: admin.v1.RecreateShardRequest
+	(*SetReplicationFactorRequest)(nil),  // 99: admin.v1.SetReplicationFactorRequest
+	(*CreateCutRequest)(nil),             // 100: admin.v1.CreateCutRequest
+	(*ReadCutRequest)(nil),               // 101: admin.v1.ReadCutRequest
+	(*EndCutRequest)(nil),                // 102: admin.v1.EndCutRequest
+	(*TrafficResponse)(nil),              // 103: admin.v1.TrafficResponse
+	(*HistoryResponse)(nil),              // 104: admin.v1.HistoryResponse
+	(*SlowRequestsResponse)(nil),         // 105: admin.v1.SlowRequestsResponse
+	(*CacheLeasesResponse)(nil),          // 106: admin.v1.CacheLeasesResponse
+	(*RecreateShardResponse)(nil),        // 107: admin.v1.RecreateShardResponse
+	(*SetReplicationFactorResponse)(nil), // 108: admin.v1.SetReplicationFactorResponse
+	(*CreateCutResponse)(nil),            // 109: admin.v1.CreateCutResponse
+	(*ReadCutResponse)(nil),              // 110: admin.v1.ReadCutResponse
+	(*EndCutResponse)(nil),               // 111: admin.v1.EndCutResponse
 }
 var file_admin_v1_admin_proto_depIdxs = []int32{
 	0,   // 0: admin.v1.AccessTable.mode:type_name -> admin.v1.AccessMode
@@ -7154,124 +7130,120 @@ var file_admin_v1_admin_proto_depIdxs = []int32{
 	89,  // 31: admin.v1.ClusterStatusResponse.standby:type_name -> admin.v1.StandbyStatus
 	90,  // 32: admin.v1.ClusterStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
 	91,  // 33: admin.v1.ClusterStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
-	92,  // 34: admin.v1.ClusterStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
-	93,  // 35: admin.v1.ClusterStatusResponse.last_split:type_name -> admin.v1.LastSplit
-	85,  // 36: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
-	60,  // 37: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
-	2,   // 38: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
-	45,  // 39: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
-	45,  // 40: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
-	59,  // 41: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
-	80,  // 42: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
-	57,  // 43: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
-	56,  // 44: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
-	94,  // 45: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
-	55,  // 46: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
-	78,  // 47: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
-	2,   // 48: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
-	84,  // 49: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
-	47,  // 50: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
-	72,  // 51: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
-	48,  // 52: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
-	49,  // 53: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
-	52,  // 54: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
-	85,  // 55: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
-	47,  // 56: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
-	61,  // 57: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
-	60,  // 58: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
-	45,  // 59: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
-	59,  // 60: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
-	13,  // 61: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
-	72,  // 62: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
-	81,  // 63: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
-	57,  // 64: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
-	87,  // 65: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
-	88,  // 66: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
-	89,  // 67: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
-	56,  // 68: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
-	94,  // 69: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
-	55,  // 70: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
-	78,  // 71: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
-	86,  // 72: admin.v1.NodeStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
-	90,  // 73: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
-	91,  // 74: admin.v1.NodeStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
-	92,  // 75: admin.v1.NodeStatusResponse.layout_advice:type_name -> admin.v1.LayoutAdvice
-	93,  // 76: admin.v1.NodeStatusResponse.last_split:type_name -> admin.v1.LastSplit
-	58,  // 77: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
-	3,   // 78: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
-	82,  // 79: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
-	72,  // 80: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
-	84,  // 81: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
-	79,  // 82: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
-	40,  // 83: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
-	42,  // 84: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
-	53,  // 85: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
-	50,  // 86: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
-	95,  // 87: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
-	96,  // 88: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
-	97,  // 89: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
-	98,  // 90: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
-	62,  // 91: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
-	64,  // 92: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
-	66,  // 93: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
-	68,  // 94: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
-	70,  // 95: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
-	74,  // 96: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
-	76,  // 97: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
-	34,  // 98: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
-	36,  // 99: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
-	38,  // 100: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
-	32,  // 101: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
-	20,  // 102: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
-	22,  // 103: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
-	24,  // 104: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
-	29,  // 105: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
-	17,  // 106: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
-	99,  // 107: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
-	100, // 108: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
-	11,  // 109: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
-	14,  // 110: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
-	101, // 111: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
-	102, // 112: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
-	103, // 113: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
-	104, // 114: admin.v1.Admin.MarkRestore:input_type -> admin.v1.MarkRestoreRequest
-	41,  // 115: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
-	43,  // 116: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
-	54,  // 117: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
-	51,  // 118: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
-	105, // 119: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
-	106, // 120: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
-	107, // 121: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
-	108, // 122: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
-	63,  // 123: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
-	65,  // 124: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
-	67,  // 125: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
-	69,  // 126: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
-	71,  // 127: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
-	75,  // 128: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
-	77,  // 129: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
-	35,  // 130: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
-	37,  // 131: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
-	39,  // 132: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
-	33,  // 133: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
-	21,  // 134: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
-	23,  // 135: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
-	25,  // 136: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
-	30,  // 137: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
-	18,  // 138: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
-	109, // 139: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
-	110, // 140: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
-	12,  // 141: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
-	15,  // 142: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
-	111, // 143: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
-	112, // 144: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
-	113, // 145: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
-	114, // 146: admin.v1.Admin.MarkRestore:output_type -> admin.v1.MarkRestoreResponse
-	115, // [115:147] is the sub-list for method output_type
-	83,  // [83:115] is the sub-list for method input_type
-	83,  // [83:83] is the sub-list for extension type_name
-	83,  // [83:83] is the sub-list for extension extendee
-	0,   // [0:83] is the sub-list for field type_name
+	92,  // 34: admin.v1.ClusterStatusResponse.last_split:type_name -> admin.v1.LastSplit
+	85,  // 35: admin.v1.NodeSummary.node:type_name -> kv.v1.NodeInfo
+	60,  // 36: admin.v1.NodeSummary.disk:type_name -> admin.v1.DiskUsage
+	2,   // 37: admin.v1.NodeSummary.unreachable_reason:type_name -> admin.v1.LinkReason
+	45,  // 38: admin.v1.NodeSummary.links_down:type_name -> admin.v1.PeerLink
+	45,  // 39: admin.v1.NodeSummary.links_impaired:type_name -> admin.v1.PeerLink
+	59,  // 40: admin.v1.NodeSummary.certificate:type_name -> admin.v1.Certificate
+	80,  // 41: admin.v1.NodeSummary.shared_settings:type_name -> admin.v1.NodeSummary.SharedSettingsEntry
+	57,  // 42: admin.v1.NodeSummary.flow:type_name -> admin.v1.FlowStatus
+	56,  // 43: admin.v1.NodeSummary.usage:type_name -> admin.v1.NodeUsage
+	93,  // 44: admin.v1.NodeSummary.set_aside:type_name -> admin.v1.SetAsideReplica
+	55,  // 45: admin.v1.NodeSummary.history:type_name -> admin.v1.HistoryStatus
+	78,  // 46: admin.v1.NodeSummary.pace:type_name -> admin.v1.NodePace
+	2,   // 47: admin.v1.PeerLink.reason:type_name -> admin.v1.LinkReason
+	84,  // 48: admin.v1.ShardSummary.record:type_name -> kv.v1.ShardRecord
+	47,  // 49: admin.v1.ShardSummary.replicas:type_name -> admin.v1.ReplicaStatus
+	72,  // 50: admin.v1.ShardSummary.divergence:type_name -> admin.v1.Verification
+	48,  // 51: admin.v1.ReplicaStatus.locks:type_name -> admin.v1.LockStatus
+	49,  // 52: admin.v1.LockStatus.oldest:type_name -> admin.v1.OldestLock
+	52,  // 53: admin.v1.ShardLoadsResponse.shards:type_name -> admin.v1.ShardLoad
+	85,  // 54: admin.v1.NodeStatusResponse.node:type_name -> kv.v1.NodeInfo
+	47,  // 55: admin.v1.NodeStatusResponse.replicas:type_name -> admin.v1.ReplicaStatus
+	61,  // 56: admin.v1.NodeStatusResponse.members:type_name -> admin.v1.GossipMember
+	60,  // 57: admin.v1.NodeStatusResponse.disk:type_name -> admin.v1.DiskUsage
+	45,  // 58: admin.v1.NodeStatusResponse.links:type_name -> admin.v1.PeerLink
+	59,  // 59: admin.v1.NodeStatusResponse.certificate:type_name -> admin.v1.Certificate
+	13,  // 60: admin.v1.NodeStatusResponse.refusals:type_name -> admin.v1.AccessRefusal
+	72,  // 61: admin.v1.NodeStatusResponse.divergences:type_name -> admin.v1.Verification
+	81,  // 62: admin.v1.NodeStatusResponse.shared_settings:type_name -> admin.v1.NodeStatusResponse.SharedSettingsEntry
+	57,  // 63: admin.v1.NodeStatusResponse.flow:type_name -> admin.v1.FlowStatus
+	87,  // 64: admin.v1.NodeStatusResponse.backups:type_name -> admin.v1.BackupStatus
+	88,  // 65: admin.v1.NodeStatusResponse.delete_jobs:type_name -> admin.v1.DeleteJob
+	89,  // 66: admin.v1.NodeStatusResponse.standby:type_name -> admin.v1.StandbyStatus
+	56,  // 67: admin.v1.NodeStatusResponse.usage:type_name -> admin.v1.NodeUsage
+	93,  // 68: admin.v1.NodeStatusResponse.set_aside:type_name -> admin.v1.SetAsideReplica
+	55,  // 69: admin.v1.NodeStatusResponse.history:type_name -> admin.v1.HistoryStatus
+	78,  // 70: admin.v1.NodeStatusResponse.pace:type_name -> admin.v1.NodePace
+	86,  // 71: admin.v1.NodeStatusResponse.shared_restore:type_name -> admin.v1.SharedRestore
+	90,  // 72: admin.v1.NodeStatusResponse.reshard:type_name -> admin.v1.ReshardProgress
+	91,  // 73: admin.v1.NodeStatusResponse.quotas:type_name -> admin.v1.QuotaSummary
+	92,  // 74: admin.v1.NodeStatusResponse.last_split:type_name -> admin.v1.LastSplit
+	58,  // 75: admin.v1.FlowStatus.backlogs:type_name -> admin.v1.FollowerBacklog
+	3,   // 76: admin.v1.VerifyReplicaResponse.stage:type_name -> admin.v1.VerifyStage
+	82,  // 77: admin.v1.VerificationPass.replicas:type_name -> admin.v1.VerificationPass.Replica
+	72,  // 78: admin.v1.RecordVerificationRequest.verifications:type_name -> admin.v1.Verification
+	84,  // 79: admin.v1.RebuildReplicaResponse.record:type_name -> kv.v1.ShardRecord
+	79,  // 80: admin.v1.NodePace.mark:type_name -> admin.v1.SlowMark
+	40,  // 81: admin.v1.Admin.Init:input_type -> admin.v1.InitRequest
+	42,  // 82: admin.v1.Admin.ClusterStatus:input_type -> admin.v1.ClusterStatusRequest
+	53,  // 83: admin.v1.Admin.NodeStatus:input_type -> admin.v1.NodeStatusRequest
+	50,  // 84: admin.v1.Admin.ShardLoads:input_type -> admin.v1.ShardLoadsRequest
+	94,  // 85: admin.v1.Admin.Traffic:input_type -> admin.v1.TrafficRequest
+	95,  // 86: admin.v1.Admin.History:input_type -> admin.v1.HistoryRequest
+	96,  // 87: admin.v1.Admin.SlowRequests:input_type -> admin.v1.SlowRequestsRequest
+	97,  // 88: admin.v1.Admin.CacheLeases:input_type -> admin.v1.CacheLeasesRequest
+	62,  // 89: admin.v1.Admin.Counters:input_type -> admin.v1.CountersRequest
+	64,  // 90: admin.v1.Admin.LogLevel:input_type -> admin.v1.LogLevelRequest
+	66,  // 91: admin.v1.Admin.TransferLeader:input_type -> admin.v1.TransferLeaderRequest
+	68,  // 92: admin.v1.Admin.VerifyReplica:input_type -> admin.v1.VerifyReplicaRequest
+	70,  // 93: admin.v1.Admin.ProposeVerify:input_type -> admin.v1.ProposeVerifyRequest
+	74,  // 94: admin.v1.Admin.RecordVerification:input_type -> admin.v1.RecordVerificationRequest
+	76,  // 95: admin.v1.Admin.RebuildReplica:input_type -> admin.v1.RebuildReplicaRequest
+	34,  // 96: admin.v1.Admin.MoveReplica:input_type -> admin.v1.MoveReplicaRequest
+	36,  // 97: admin.v1.Admin.SplitShard:input_type -> admin.v1.SplitShardRequest
+	38,  // 98: admin.v1.Admin.MergeShard:input_type -> admin.v1.MergeShardRequest
+	32,  // 99: admin.v1.Admin.RemoveNode:input_type -> admin.v1.RemoveNodeRequest
+	20,  // 100: admin.v1.Admin.FinishUpgrade:input_type -> admin.v1.FinishUpgradeRequest
+	22,  // 101: admin.v1.Admin.DrainNode:input_type -> admin.v1.DrainNodeRequest
+	24,  // 102: admin.v1.Admin.PlacementPlan:input_type -> admin.v1.PlacementPlanRequest
+	29,  // 103: admin.v1.Admin.Events:input_type -> admin.v1.EventsRequest
+	17,  // 104: admin.v1.Admin.RecoverShard:input_type -> admin.v1.RecoverShardRequest
+	98,  // 105: admin.v1.Admin.RecreateShard:input_type -> admin.v1.RecreateShardRequest
+	99,  // 106: admin.v1.Admin.SetReplicationFactor:input_type -> admin.v1.SetReplicationFactorRequest
+	11,  // 107: admin.v1.Admin.GetAccess:input_type -> admin.v1.GetAccessRequest
+	14,  // 108: admin.v1.Admin.SetAccess:input_type -> admin.v1.SetAccessRequest
+	100, // 109: admin.v1.Admin.CreateCut:input_type -> admin.v1.CreateCutRequest
+	101, // 110: admin.v1.Admin.ReadCut:input_type -> admin.v1.ReadCutRequest
+	102, // 111: admin.v1.Admin.EndCut:input_type -> admin.v1.EndCutRequest
+	41,  // 112: admin.v1.Admin.Init:output_type -> admin.v1.InitResponse
+	43,  // 113: admin.v1.Admin.ClusterStatus:output_type -> admin.v1.ClusterStatusResponse
+	54,  // 114: admin.v1.Admin.NodeStatus:output_type -> admin.v1.NodeStatusResponse
+	51,  // 115: admin.v1.Admin.ShardLoads:output_type -> admin.v1.ShardLoadsResponse
+	103, // 116: admin.v1.Admin.Traffic:output_type -> admin.v1.TrafficResponse
+	104, // 117: admin.v1.Admin.History:output_type -> admin.v1.HistoryResponse
+	105, // 118: admin.v1.Admin.SlowRequests:output_type -> admin.v1.SlowRequestsResponse
+	106, // 119: admin.v1.Admin.CacheLeases:output_type -> admin.v1.CacheLeasesResponse
+	63,  // 120: admin.v1.Admin.Counters:output_type -> admin.v1.CountersResponse
+	65,  // 121: admin.v1.Admin.LogLevel:output_type -> admin.v1.LogLevelResponse
+	67,  // 122: admin.v1.Admin.TransferLeader:output_type -> admin.v1.TransferLeaderResponse
+	69,  // 123: admin.v1.Admin.VerifyReplica:output_type -> admin.v1.VerifyReplicaResponse
+	71,  // 124: admin.v1.Admin.ProposeVerify:output_type -> admin.v1.ProposeVerifyResponse
+	75,  // 125: admin.v1.Admin.RecordVerification:output_type -> admin.v1.RecordVerificationResponse
+	77,  // 126: admin.v1.Admin.RebuildReplica:output_type -> admin.v1.RebuildReplicaResponse
+	35,  // 127: admin.v1.Admin.MoveReplica:output_type -> admin.v1.MoveReplicaResponse
+	37,  // 128: admin.v1.Admin.SplitShard:output_type -> admin.v1.SplitShardResponse
+	39,  // 129: admin.v1.Admin.MergeShard:output_type -> admin.v1.MergeShardResponse
+	33,  // 130: admin.v1.Admin.RemoveNode:output_type -> admin.v1.RemoveNodeResponse
+	21,  // 131: admin.v1.Admin.FinishUpgrade:output_type -> admin.v1.FinishUpgradeResponse
+	23,  // 132: admin.v1.Admin.DrainNode:output_type -> admin.v1.DrainNodeResponse
+	25,  // 133: admin.v1.Admin.PlacementPlan:output_type -> admin.v1.PlacementPlanResponse
+	30,  // 134: admin.v1.Admin.Events:output_type -> admin.v1.EventsResponse
+	18,  // 135: admin.v1.Admin.RecoverShard:output_type -> admin.v1.RecoverShardResponse
+	107, // 136: admin.v1.Admin.RecreateShard:output_type -> admin.v1.RecreateShardResponse
+	108, // 137: admin.v1.Admin.SetReplicationFactor:output_type -> admin.v1.SetReplicationFactorResponse
+	12,  // 138: admin.v1.Admin.GetAccess:output_type -> admin.v1.GetAccessResponse
+	15,  // 139: admin.v1.Admin.SetAccess:output_type -> admin.v1.SetAccessResponse
+	109, // 140: admin.v1.Admin.CreateCut:output_type -> admin.v1.CreateCutResponse
+	110, // 141: admin.v1.Admin.ReadCut:output_type -> admin.v1.ReadCutResponse
+	111, // 142: admin.v1.Admin.EndCut:output_type -> admin.v1.EndCutResponse
+	112, // [112:143] is the sub-list for method output_type
+	81,  // [81:112] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_admin_proto_init() }

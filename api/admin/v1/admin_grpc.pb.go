@@ -52,7 +52,6 @@ const (
 	Admin_CreateCut_FullMethodName            = "/admin.v1.Admin/CreateCut"
 	Admin_ReadCut_FullMethodName              = "/admin.v1.Admin/ReadCut"
 	Admin_EndCut_FullMethodName               = "/admin.v1.Admin/EndCut"
-	Admin_MarkRestore_FullMethodName          = "/admin.v1.Admin/MarkRestore"
 )
 
 // AdminClient is the client API for Admin service.
@@ -149,8 +148,6 @@ type AdminClient interface {
 	ReadCut(ctx context.Context, in *ReadCutRequest, opts ...grpc.CallOption) (*ReadCutResponse, error)
 	// EndCut gives a cut up on all nodes. Any node may be asked.
 	EndCut(ctx context.Context, in *EndCutRequest, opts ...grpc.CallOption) (*EndCutResponse, error)
-	// MarkRestore is always refused. Restores use the service SharedRestores.
-	MarkRestore(ctx context.Context, in *MarkRestoreRequest, opts ...grpc.CallOption) (*MarkRestoreResponse, error)
 }
 
 type adminClient struct {
@@ -480,16 +477,6 @@ func (c *adminClient) EndCut(ctx context.Context, in *EndCutRequest, opts ...grp
 	return out, nil
 }
 
-func (c *adminClient) MarkRestore(ctx context.Context, in *MarkRestoreRequest, opts ...grpc.CallOption) (*MarkRestoreResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(MarkRestoreResponse)
-	err := c.cc.Invoke(ctx, Admin_MarkRestore_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -584,8 +571,6 @@ type AdminServer interface {
 	ReadCut(context.Context, *ReadCutRequest) (*ReadCutResponse, error)
 	// EndCut gives a cut up on all nodes. Any node may be asked.
 	EndCut(context.Context, *EndCutRequest) (*EndCutResponse, error)
-	// MarkRestore is always refused. Restores use the service SharedRestores.
-	MarkRestore(context.Context, *MarkRestoreRequest) (*MarkRestoreResponse, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -688,9 +673,6 @@ func (UnimplementedAdminServer) ReadCut(context.Context, *ReadCutRequest) (*Read
 }
 func (UnimplementedAdminServer) EndCut(context.Context, *EndCutRequest) (*EndCutResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndCut not implemented")
-}
-func (UnimplementedAdminServer) MarkRestore(context.Context, *MarkRestoreRequest) (*MarkRestoreResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method MarkRestore not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -1264,24 +1246,6 @@ func _Admin_EndCut_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Admin_MarkRestore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(MarkRestoreRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(AdminServer).MarkRestore(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Admin_MarkRestore_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(AdminServer).MarkRestore(ctx, req.(*MarkRestoreRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1408,10 +1372,6 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EndCut",
 			Handler:    _Admin_EndCut_Handler,
-		},
-		{
-			MethodName: "MarkRestore",
-			Handler:    _Admin_MarkRestore_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -184,8 +184,7 @@ const (
 type BackupKeysClient interface {
 	// GetBackupKeys returns the keys. Any node serves it.
 	GetBackupKeys(ctx context.Context, in *GetBackupKeysRequest, opts ...grpc.CallOption) (*GetBackupKeysResponse, error)
-	// SetBackupKeys stores the keys. Only the leader of the system shard serves it. It requires cluster
-	// version 9.
+	// SetBackupKeys stores the keys. Only the leader of the system shard serves it.
 	SetBackupKeys(ctx context.Context, in *SetBackupKeysRequest, opts ...grpc.CallOption) (*SetBackupKeysResponse, error)
 }
 
@@ -226,8 +225,7 @@ func (c *backupKeysClient) SetBackupKeys(ctx context.Context, in *SetBackupKeysR
 type BackupKeysServer interface {
 	// GetBackupKeys returns the keys. Any node serves it.
 	GetBackupKeys(context.Context, *GetBackupKeysRequest) (*GetBackupKeysResponse, error)
-	// SetBackupKeys stores the keys. Only the leader of the system shard serves it. It requires cluster
-	// version 9.
+	// SetBackupKeys stores the keys. Only the leader of the system shard serves it.
 	SetBackupKeys(context.Context, *SetBackupKeysRequest) (*SetBackupKeysResponse, error)
 	mustEmbedUnimplementedBackupKeysServer()
 }

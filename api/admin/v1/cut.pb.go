@@ -698,96 +698,6 @@ func (*EndCutResponse) Descriptor() ([]byte, []int) {
 	return file_admin_v1_cut_proto_rawDescGZIP(), []int{8}
 }
 
-type MarkRestoreRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its id.
-	Backup string `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
-	// All of it is there.
-	Done          bool `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MarkRestoreRequest) Reset() {
-	*x = MarkRestoreRequest{}
-	mi := &file_admin_v1_cut_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MarkRestoreRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MarkRestoreRequest) ProtoMessage() {}
-
-func (x *MarkRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MarkRestoreRequest.ProtoReflect.Descriptor instead.
-func (*MarkRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *MarkRestoreRequest) GetBackup() string {
-	if x != nil {
-		return x.Backup
-	}
-	return ""
-}
-
-func (x *MarkRestoreRequest) GetDone() bool {
-	if x != nil {
-		return x.Done
-	}
-	return false
-}
-
-type MarkRestoreResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MarkRestoreResponse) Reset() {
-	*x = MarkRestoreResponse{}
-	mi := &file_admin_v1_cut_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MarkRestoreResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MarkRestoreResponse) ProtoMessage() {}
-
-func (x *MarkRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_cut_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MarkRestoreResponse.ProtoReflect.Descriptor instead.
-func (*MarkRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_cut_proto_rawDescGZIP(), []int{10}
-}
-
 var File_admin_v1_cut_proto protoreflect.FileDescriptor
 
 const file_admin_v1_cut_proto_rawDesc = "" +
@@ -849,11 +759,7 @@ const file_admin_v1_cut_proto_rawDesc = "" +
 	"\x04page\x18F \x01(\bR\x04page\"!\n" +
 	"\rEndCutRequest\x12\x10\n" +
 	"\x03cut\x18\x01 \x01(\fR\x03cut\"\x10\n" +
-	"\x0eEndCutResponse\"@\n" +
-	"\x12MarkRestoreRequest\x12\x16\n" +
-	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done\"\x15\n" +
-	"\x13MarkRestoreResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
+	"\x0eEndCutResponseB3Z1github.com/ringfort/ringfort/api/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_admin_v1_cut_proto_rawDescOnce sync.Once
@@ -867,31 +773,29 @@ func file_admin_v1_cut_proto_rawDescGZIP() []byte {
 	return file_admin_v1_cut_proto_rawDescData
 }
 
-var file_admin_v1_cut_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_admin_v1_cut_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_admin_v1_cut_proto_goTypes = []any{
-	(*CreateCutRequest)(nil),    // 0: admin.v1.CreateCutRequest
-	(*CreateCutResponse)(nil),   // 1: admin.v1.CreateCutResponse
-	(*CutShard)(nil),            // 2: admin.v1.CutShard
-	(*ReadCutRequest)(nil),      // 3: admin.v1.ReadCutRequest
-	(*CutKeys)(nil),             // 4: admin.v1.CutKeys
-	(*ReadCutResponse)(nil),     // 5: admin.v1.ReadCutResponse
-	(*CutRecord)(nil),           // 6: admin.v1.CutRecord
-	(*EndCutRequest)(nil),       // 7: admin.v1.EndCutRequest
-	(*EndCutResponse)(nil),      // 8: admin.v1.EndCutResponse
-	(*MarkRestoreRequest)(nil),  // 9: admin.v1.MarkRestoreRequest
-	(*MarkRestoreResponse)(nil), // 10: admin.v1.MarkRestoreResponse
-	nil,                         // 11: admin.v1.CreateCutResponse.SettingsEntry
+	(*CreateCutRequest)(nil),  // 0: admin.v1.CreateCutRequest
+	(*CreateCutResponse)(nil), // 1: admin.v1.CreateCutResponse
+	(*CutShard)(nil),          // 2: admin.v1.CutShard
+	(*ReadCutRequest)(nil),    // 3: admin.v1.ReadCutRequest
+	(*CutKeys)(nil),           // 4: admin.v1.CutKeys
+	(*ReadCutResponse)(nil),   // 5: admin.v1.ReadCutResponse
+	(*CutRecord)(nil),         // 6: admin.v1.CutRecord
+	(*EndCutRequest)(nil),     // 7: admin.v1.EndCutRequest
+	(*EndCutResponse)(nil),    // 8: admin.v1.EndCutResponse
+	nil,                       // 9: admin.v1.CreateCutResponse.SettingsEntry
 }
 var file_admin_v1_cut_proto_depIdxs = []int32{
-	2,  // 0: admin.v1.CreateCutResponse.shards:type_name -> admin.v1.CutShard
-	11, // 1: admin.v1.CreateCutResponse.settings:type_name -> admin.v1.CreateCutResponse.SettingsEntry
-	4,  // 2: admin.v1.ReadCutRequest.keys:type_name -> admin.v1.CutKeys
-	6,  // 3: admin.v1.ReadCutResponse.records:type_name -> admin.v1.CutRecord
-	4,  // [4:4] is the sub-list for method output_type
-	4,  // [4:4] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	2, // 0: admin.v1.CreateCutResponse.shards:type_name -> admin.v1.CutShard
+	9, // 1: admin.v1.CreateCutResponse.settings:type_name -> admin.v1.CreateCutResponse.SettingsEntry
+	4, // 2: admin.v1.ReadCutRequest.keys:type_name -> admin.v1.CutKeys
+	6, // 3: admin.v1.ReadCutResponse.records:type_name -> admin.v1.CutRecord
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_admin_v1_cut_proto_init() }
@@ -906,7 +810,7 @@ func file_admin_v1_cut_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_cut_proto_rawDesc), len(file_admin_v1_cut_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -89,7 +89,7 @@ type CacheLeasesResponse struct {
 	Nodes []*LeaseNode `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// Whether a limit has cut one of the lists. A prefix's figures may then be too low.
 	Truncated bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// Always true, because kvctl 0.8.0 reads it.
+	// Always true, because kvctl prints it.
 	Enabled       bool `protobuf:"varint,6,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -135,7 +135,7 @@ type RecreateShardRequest struct {
 	// Who asks, for the event log.
 	By string `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`
 	// The restore mark of the backup that the caller will restore into a new data shard. The shard serves
-	// no clients until that restore has ended. It requires cluster version 9.
+	// no clients until that restore has ended.
 	Restoring     string `protobuf:"bytes,6,opt,name=restoring,proto3" json:"restoring,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,7 +26,7 @@ const (
 type InitSeededRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Init  *InitRequest           `protobuf:"bytes,1,opt,name=init,proto3" json:"init,omitempty"`
-	// As in MarkRestoreRequest.
+	// The ID of the backup.
 	Backup string `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
 	// The stored size of the backup, which can raise the default number of shards.
 	Bytes         uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`

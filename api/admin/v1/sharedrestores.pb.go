@@ -377,7 +377,7 @@ type BeginSharedRestoreRequest struct {
 	Plan        []byte `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	// The end of each part, in order. The parts cover the slots of the mark.
 	PartEnds []uint32 `protobuf:"varint,4,rep,packed,name=part_ends,json=partEnds,proto3" json:"part_ends,omitempty"`
-	// The caller sends the fence of its step with every write. Other callers are refused.
+	// Set it, and send the fence of the step with every write. Only nodes of 0.9.0 read it.
 	Fenced        bool `protobuf:"varint,5,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -32,7 +32,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Only the leader of the system shard answers. All calls require cluster version 9, and may be repeated.
+// Only the leader of the system shard answers. All calls may be repeated.
 type SharedRestoresClient interface {
 	// GetSharedRestore returns the restore mark, and the last shared restore.
 	GetSharedRestore(ctx context.Context, in *GetSharedRestoreRequest, opts ...grpc.CallOption) (*GetSharedRestoreResponse, error)
@@ -109,7 +109,7 @@ func (c *sharedRestoresClient) AbandonSharedRestore(ctx context.Context, in *Aba
 // All implementations must embed UnimplementedSharedRestoresServer
 // for forward compatibility.
 //
-// Only the leader of the system shard answers. All calls require cluster version 9, and may be repeated.
+// Only the leader of the system shard answers. All calls may be repeated.
 type SharedRestoresServer interface {
 	// GetSharedRestore returns the restore mark, and the last shared restore.
 	GetSharedRestore(context.Context, *GetSharedRestoreRequest) (*GetSharedRestoreResponse, error)

@@ -433,107 +433,6 @@ func (x *SampledRequest) GetPerSecond() float64 {
 	return 0
 }
 
-// LayoutAdvice is no longer sent.
-type LayoutAdvice struct {
-	state               protoimpl.MessageState `protogen:"open.v1"`
-	Shards              uint32                 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
-	CurrentShards       uint32                 `protobuf:"varint,2,opt,name=current_shards,json=currentShards,proto3" json:"current_shards,omitempty"`
-	Gain                float64                `protobuf:"fixed64,3,opt,name=gain,proto3" json:"gain,omitempty"`
-	CrossShardPerSecond float64                `protobuf:"fixed64,4,opt,name=cross_shard_per_second,json=crossShardPerSecond,proto3" json:"cross_shard_per_second,omitempty"`
-	RemainingPerSecond  float64                `protobuf:"fixed64,5,opt,name=remaining_per_second,json=remainingPerSecond,proto3" json:"remaining_per_second,omitempty"`
-	PutRatio            float64                `protobuf:"fixed64,6,opt,name=put_ratio,json=putRatio,proto3" json:"put_ratio,omitempty"`
-	GetRatio            float64                `protobuf:"fixed64,7,opt,name=get_ratio,json=getRatio,proto3" json:"get_ratio,omitempty"`
-	IdleNodes           uint32                 `protobuf:"varint,8,opt,name=idle_nodes,json=idleNodes,proto3" json:"idle_nodes,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
-}
-
-func (x *LayoutAdvice) Reset() {
-	*x = LayoutAdvice{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LayoutAdvice) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LayoutAdvice) ProtoMessage() {}
-
-func (x *LayoutAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LayoutAdvice.ProtoReflect.Descriptor instead.
-func (*LayoutAdvice) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *LayoutAdvice) GetShards() uint32 {
-	if x != nil {
-		return x.Shards
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetCurrentShards() uint32 {
-	if x != nil {
-		return x.CurrentShards
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetGain() float64 {
-	if x != nil {
-		return x.Gain
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetCrossShardPerSecond() float64 {
-	if x != nil {
-		return x.CrossShardPerSecond
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetRemainingPerSecond() float64 {
-	if x != nil {
-		return x.RemainingPerSecond
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetPutRatio() float64 {
-	if x != nil {
-		return x.PutRatio
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetGetRatio() float64 {
-	if x != nil {
-		return x.GetRatio
-	}
-	return 0
-}
-
-func (x *LayoutAdvice) GetIdleNodes() uint32 {
-	if x != nil {
-		return x.IdleNodes
-	}
-	return 0
-}
-
 type ShardTraffic struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -544,7 +443,7 @@ type ShardTraffic struct {
 
 func (x *ShardTraffic) Reset() {
 	*x = ShardTraffic{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[7]
+	mi := &file_admin_v1_traffic_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +455,7 @@ func (x *ShardTraffic) String() string {
 func (*ShardTraffic) ProtoMessage() {}
 
 func (x *ShardTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[7]
+	mi := &file_admin_v1_traffic_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +468,7 @@ func (x *ShardTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardTraffic.ProtoReflect.Descriptor instead.
 func (*ShardTraffic) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{7}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ShardTraffic) GetShard() uint64 {
@@ -596,7 +495,7 @@ type NodeTraffic struct {
 
 func (x *NodeTraffic) Reset() {
 	*x = NodeTraffic{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[8]
+	mi := &file_admin_v1_traffic_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +507,7 @@ func (x *NodeTraffic) String() string {
 func (*NodeTraffic) ProtoMessage() {}
 
 func (x *NodeTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[8]
+	mi := &file_admin_v1_traffic_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +520,7 @@ func (x *NodeTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTraffic.ProtoReflect.Descriptor instead.
 func (*NodeTraffic) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{8}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeTraffic) GetNodeId() string {
@@ -653,7 +552,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[9]
+	mi := &file_admin_v1_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +564,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[9]
+	mi := &file_admin_v1_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +577,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{9}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HotKey) GetKey() []byte {
@@ -729,7 +628,7 @@ type HotSlot struct {
 
 func (x *HotSlot) Reset() {
 	*x = HotSlot{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[10]
+	mi := &file_admin_v1_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +640,7 @@ func (x *HotSlot) String() string {
 func (*HotSlot) ProtoMessage() {}
 
 func (x *HotSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[10]
+	mi := &file_admin_v1_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +653,7 @@ func (x *HotSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotSlot.ProtoReflect.Descriptor instead.
 func (*HotSlot) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{10}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HotSlot) GetSlot() uint32 {
@@ -799,7 +698,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[11]
+	mi := &file_admin_v1_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +710,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[11]
+	mi := &file_admin_v1_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +723,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{11}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HistoryRequest) GetLocal() bool {
@@ -872,7 +771,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[12]
+	mi := &file_admin_v1_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +783,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[12]
+	mi := &file_admin_v1_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +796,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{12}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryResponse) GetPoints() []*HistoryPoint {
@@ -979,7 +878,7 @@ type HistoryRun struct {
 
 func (x *HistoryRun) Reset() {
 	*x = HistoryRun{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[13]
+	mi := &file_admin_v1_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +890,7 @@ func (x *HistoryRun) String() string {
 func (*HistoryRun) ProtoMessage() {}
 
 func (x *HistoryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[13]
+	mi := &file_admin_v1_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +903,7 @@ func (x *HistoryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRun.ProtoReflect.Descriptor instead.
 func (*HistoryRun) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{13}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryRun) GetNodeId() string {
@@ -1055,7 +954,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[14]
+	mi := &file_admin_v1_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +966,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[14]
+	mi := &file_admin_v1_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +979,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{14}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryGap) GetNodeId() string {
@@ -1132,7 +1031,7 @@ type HistoryPoint struct {
 
 func (x *HistoryPoint) Reset() {
 	*x = HistoryPoint{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[15]
+	mi := &file_admin_v1_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1043,7 @@ func (x *HistoryPoint) String() string {
 func (*HistoryPoint) ProtoMessage() {}
 
 func (x *HistoryPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[15]
+	mi := &file_admin_v1_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1056,7 @@ func (x *HistoryPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPoint.ProtoReflect.Descriptor instead.
 func (*HistoryPoint) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{15}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryPoint) GetUnixUs() uint64 {
@@ -1221,7 +1120,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[16]
+	mi := &file_admin_v1_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1132,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[16]
+	mi := &file_admin_v1_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1145,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{16}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Latency) GetP50Us() uint64 {
@@ -1283,7 +1182,7 @@ type HeatColumn struct {
 
 func (x *HeatColumn) Reset() {
 	*x = HeatColumn{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[17]
+	mi := &file_admin_v1_traffic_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1194,7 @@ func (x *HeatColumn) String() string {
 func (*HeatColumn) ProtoMessage() {}
 
 func (x *HeatColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[17]
+	mi := &file_admin_v1_traffic_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1207,7 @@ func (x *HeatColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeatColumn.ProtoReflect.Descriptor instead.
 func (*HeatColumn) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{17}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeatColumn) GetUnixUs() uint64 {
@@ -1337,7 +1236,7 @@ type SlowRequestsRequest struct {
 
 func (x *SlowRequestsRequest) Reset() {
 	*x = SlowRequestsRequest{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[18]
+	mi := &file_admin_v1_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1248,7 @@ func (x *SlowRequestsRequest) String() string {
 func (*SlowRequestsRequest) ProtoMessage() {}
 
 func (x *SlowRequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[18]
+	mi := &file_admin_v1_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1261,7 @@ func (x *SlowRequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowRequestsRequest.ProtoReflect.Descriptor instead.
 func (*SlowRequestsRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{18}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SlowRequestsRequest) GetLocal() bool {
@@ -1392,7 +1291,7 @@ type SlowRequestsResponse struct {
 
 func (x *SlowRequestsResponse) Reset() {
 	*x = SlowRequestsResponse{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[19]
+	mi := &file_admin_v1_traffic_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1303,7 @@ func (x *SlowRequestsResponse) String() string {
 func (*SlowRequestsResponse) ProtoMessage() {}
 
 func (x *SlowRequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[19]
+	mi := &file_admin_v1_traffic_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1316,7 @@ func (x *SlowRequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowRequestsResponse.ProtoReflect.Descriptor instead.
 func (*SlowRequestsResponse) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{19}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SlowRequestsResponse) GetRequests() []*SlowRequest {
@@ -1465,7 +1364,7 @@ type SlowRequest struct {
 
 func (x *SlowRequest) Reset() {
 	*x = SlowRequest{}
-	mi := &file_admin_v1_traffic_proto_msgTypes[20]
+	mi := &file_admin_v1_traffic_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1376,7 @@ func (x *SlowRequest) String() string {
 func (*SlowRequest) ProtoMessage() {}
 
 func (x *SlowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_admin_v1_traffic_proto_msgTypes[20]
+	mi := &file_admin_v1_traffic_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1389,7 @@ func (x *SlowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowRequest.ProtoReflect.Descriptor instead.
 func (*SlowRequest) Descriptor() ([]byte, []int) {
-	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{20}
+	return file_admin_v1_traffic_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SlowRequest) GetUnixUs() uint64 {
@@ -1596,17 +1495,7 @@ const file_admin_v1_traffic_proto_rawDesc = "" +
 	"\x05slots\x18\x01 \x03(\rR\x05slots\x12\x14\n" +
 	"\x05write\x18\x02 \x01(\bR\x05write\x12\x1d\n" +
 	"\n" +
-	"per_second\x18\x03 \x01(\x01R\tperSecond\"\xa1\x02\n" +
-	"\fLayoutAdvice\x12\x16\n" +
-	"\x06shards\x18\x01 \x01(\rR\x06shards\x12%\n" +
-	"\x0ecurrent_shards\x18\x02 \x01(\rR\rcurrentShards\x12\x12\n" +
-	"\x04gain\x18\x03 \x01(\x01R\x04gain\x123\n" +
-	"\x16cross_shard_per_second\x18\x04 \x01(\x01R\x13crossShardPerSecond\x120\n" +
-	"\x14remaining_per_second\x18\x05 \x01(\x01R\x12remainingPerSecond\x12\x1b\n" +
-	"\tput_ratio\x18\x06 \x01(\x01R\bputRatio\x12\x1b\n" +
-	"\tget_ratio\x18\a \x01(\x01R\bgetRatio\x12\x1d\n" +
-	"\n" +
-	"idle_nodes\x18\b \x01(\rR\tidleNodes\"H\n" +
+	"per_second\x18\x03 \x01(\x01R\tperSecond\"H\n" +
 	"\fShardTraffic\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\"\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0e.admin.v1.RateR\x04rate\"J\n" +
@@ -1708,7 +1597,7 @@ func file_admin_v1_traffic_proto_rawDescGZIP() []byte {
 	return file_admin_v1_traffic_proto_rawDescData
 }
 
-var file_admin_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_admin_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_admin_v1_traffic_proto_goTypes = []any{
 	(*MissingNode)(nil),          // 0: admin.v1.MissingNode
 	(*Rate)(nil),                 // 1: admin.v1.Rate
@@ -1716,29 +1605,28 @@ var file_admin_v1_traffic_proto_goTypes = []any{
 	(*TrafficResponse)(nil),      // 3: admin.v1.TrafficResponse
 	(*RequestSample)(nil),        // 4: admin.v1.RequestSample
 	(*SampledRequest)(nil),       // 5: admin.v1.SampledRequest
-	(*LayoutAdvice)(nil),         // 6: admin.v1.LayoutAdvice
-	(*ShardTraffic)(nil),         // 7: admin.v1.ShardTraffic
-	(*NodeTraffic)(nil),          // 8: admin.v1.NodeTraffic
-	(*HotKey)(nil),               // 9: admin.v1.HotKey
-	(*HotSlot)(nil),              // 10: admin.v1.HotSlot
-	(*HistoryRequest)(nil),       // 11: admin.v1.HistoryRequest
-	(*HistoryResponse)(nil),      // 12: admin.v1.HistoryResponse
-	(*HistoryRun)(nil),           // 13: admin.v1.HistoryRun
-	(*HistoryGap)(nil),           // 14: admin.v1.HistoryGap
-	(*HistoryPoint)(nil),         // 15: admin.v1.HistoryPoint
-	(*Latency)(nil),              // 16: admin.v1.Latency
-	(*HeatColumn)(nil),           // 17: admin.v1.HeatColumn
-	(*SlowRequestsRequest)(nil),  // 18: admin.v1.SlowRequestsRequest
-	(*SlowRequestsResponse)(nil), // 19: admin.v1.SlowRequestsResponse
-	(*SlowRequest)(nil),          // 20: admin.v1.SlowRequest
-	nil,                          // 21: admin.v1.Latency.BucketsEntry
-	(*v1.Timing)(nil),            // 22: kv.v1.Timing
+	(*ShardTraffic)(nil),         // 6: admin.v1.ShardTraffic
+	(*NodeTraffic)(nil),          // 7: admin.v1.NodeTraffic
+	(*HotKey)(nil),               // 8: admin.v1.HotKey
+	(*HotSlot)(nil),              // 9: admin.v1.HotSlot
+	(*HistoryRequest)(nil),       // 10: admin.v1.HistoryRequest
+	(*HistoryResponse)(nil),      // 11: admin.v1.HistoryResponse
+	(*HistoryRun)(nil),           // 12: admin.v1.HistoryRun
+	(*HistoryGap)(nil),           // 13: admin.v1.HistoryGap
+	(*HistoryPoint)(nil),         // 14: admin.v1.HistoryPoint
+	(*Latency)(nil),              // 15: admin.v1.Latency
+	(*HeatColumn)(nil),           // 16: admin.v1.HeatColumn
+	(*SlowRequestsRequest)(nil),  // 17: admin.v1.SlowRequestsRequest
+	(*SlowRequestsResponse)(nil), // 18: admin.v1.SlowRequestsResponse
+	(*SlowRequest)(nil),          // 19: admin.v1.SlowRequest
+	nil,                          // 20: admin.v1.Latency.BucketsEntry
+	(*v1.Timing)(nil),            // 21: kv.v1.Timing
 }
 var file_admin_v1_traffic_proto_depIdxs = []int32{
-	7,  // 0: admin.v1.TrafficResponse.shards:type_name -> admin.v1.ShardTraffic
-	9,  // 1: admin.v1.TrafficResponse.keys:type_name -> admin.v1.HotKey
-	10, // 2: admin.v1.TrafficResponse.slots:type_name -> admin.v1.HotSlot
-	8,  // 3: admin.v1.TrafficResponse.nodes:type_name -> admin.v1.NodeTraffic
+	6,  // 0: admin.v1.TrafficResponse.shards:type_name -> admin.v1.ShardTraffic
+	8,  // 1: admin.v1.TrafficResponse.keys:type_name -> admin.v1.HotKey
+	9,  // 2: admin.v1.TrafficResponse.slots:type_name -> admin.v1.HotSlot
+	7,  // 3: admin.v1.TrafficResponse.nodes:type_name -> admin.v1.NodeTraffic
 	0,  // 4: admin.v1.TrafficResponse.missing:type_name -> admin.v1.MissingNode
 	4,  // 5: admin.v1.TrafficResponse.sample:type_name -> admin.v1.RequestSample
 	5,  // 6: admin.v1.RequestSample.requests:type_name -> admin.v1.SampledRequest
@@ -1746,21 +1634,21 @@ var file_admin_v1_traffic_proto_depIdxs = []int32{
 	1,  // 8: admin.v1.NodeTraffic.rate:type_name -> admin.v1.Rate
 	1,  // 9: admin.v1.HotKey.rate:type_name -> admin.v1.Rate
 	1,  // 10: admin.v1.HotSlot.rate:type_name -> admin.v1.Rate
-	13, // 11: admin.v1.HistoryRequest.copies:type_name -> admin.v1.HistoryRun
-	15, // 12: admin.v1.HistoryResponse.points:type_name -> admin.v1.HistoryPoint
-	17, // 13: admin.v1.HistoryResponse.heat:type_name -> admin.v1.HeatColumn
+	12, // 11: admin.v1.HistoryRequest.copies:type_name -> admin.v1.HistoryRun
+	14, // 12: admin.v1.HistoryResponse.points:type_name -> admin.v1.HistoryPoint
+	16, // 13: admin.v1.HistoryResponse.heat:type_name -> admin.v1.HeatColumn
 	0,  // 14: admin.v1.HistoryResponse.missing:type_name -> admin.v1.MissingNode
-	13, // 15: admin.v1.HistoryResponse.run:type_name -> admin.v1.HistoryRun
-	13, // 16: admin.v1.HistoryResponse.copied:type_name -> admin.v1.HistoryRun
-	12, // 17: admin.v1.HistoryResponse.copies:type_name -> admin.v1.HistoryResponse
-	14, // 18: admin.v1.HistoryResponse.gaps:type_name -> admin.v1.HistoryGap
+	12, // 15: admin.v1.HistoryResponse.run:type_name -> admin.v1.HistoryRun
+	12, // 16: admin.v1.HistoryResponse.copied:type_name -> admin.v1.HistoryRun
+	11, // 17: admin.v1.HistoryResponse.copies:type_name -> admin.v1.HistoryResponse
+	13, // 18: admin.v1.HistoryResponse.gaps:type_name -> admin.v1.HistoryGap
 	1,  // 19: admin.v1.HistoryPoint.rate:type_name -> admin.v1.Rate
-	16, // 20: admin.v1.HistoryPoint.read_latency:type_name -> admin.v1.Latency
-	16, // 21: admin.v1.HistoryPoint.write_latency:type_name -> admin.v1.Latency
-	21, // 22: admin.v1.Latency.buckets:type_name -> admin.v1.Latency.BucketsEntry
-	20, // 23: admin.v1.SlowRequestsResponse.requests:type_name -> admin.v1.SlowRequest
+	15, // 20: admin.v1.HistoryPoint.read_latency:type_name -> admin.v1.Latency
+	15, // 21: admin.v1.HistoryPoint.write_latency:type_name -> admin.v1.Latency
+	20, // 22: admin.v1.Latency.buckets:type_name -> admin.v1.Latency.BucketsEntry
+	19, // 23: admin.v1.SlowRequestsResponse.requests:type_name -> admin.v1.SlowRequest
 	0,  // 24: admin.v1.SlowRequestsResponse.missing:type_name -> admin.v1.MissingNode
-	22, // 25: admin.v1.SlowRequest.timing:type_name -> kv.v1.Timing
+	21, // 25: admin.v1.SlowRequest.timing:type_name -> kv.v1.Timing
 	26, // [26:26] is the sub-list for method output_type
 	26, // [26:26] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
@@ -1779,7 +1667,7 @@ func file_admin_v1_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_admin_v1_traffic_proto_rawDesc), len(file_admin_v1_traffic_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -227,8 +227,6 @@ type HoldRequest struct {
 	OnBehalfOf string `protobuf:"bytes,3,opt,name=on_behalf_of,json=onBehalfOf,proto3" json:"on_behalf_of,omitempty"`
 	// At most 1,024 keys that the caller expects to write. They only decide which holds take turns.
 	Writes [][]byte `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`
-	// Set it with an ID. Only nodes of 0.8.0 read it, and ignore writes without it.
-	WritesKnown bool `protobuf:"varint,5,opt,name=writes_known,json=writesKnown,proto3" json:"writes_known,omitempty"`
 	// Between nodes only: how long recent holds on the same ranges have lasted, or 0 if that is unknown.
 	UsualLengthUs uint64 `protobuf:"varint,6,opt,name=usual_length_us,json=usualLengthUs,proto3" json:"usual_length_us,omitempty"`
 	// Between nodes only: the same ranges have not been held recently.
@@ -298,13 +296,6 @@ func (x *HoldRequest) GetWrites() [][]byte {
 		return x.Writes
 	}
 	return nil
-}
-
-func (x *HoldRequest) GetWritesKnown() bool {
-	if x != nil {
-		return x.WritesKnown
-	}
-	return false
 }
 
 func (x *HoldRequest) GetUsualLengthUs() uint64 {
@@ -385,18 +376,17 @@ const file_kv_v1_checks_proto_rawDesc = "" +
 	"\averdict\x18\x01 \x01(\x0e2\x13.kv.v1.CheckVerdictR\averdict\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\rR\x05range\x12#\n" +
 	"\rhistory_bytes\x18\x03 \x01(\x04R\fhistoryBytes\x12)\n" +
-	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"\xae\x02\n" +
+	"\x06window\x18\x04 \x03(\v2\x11.kv.v1.ArcVersionR\x06window\"\x9f\x02\n" +
 	"\vHoldRequest\x12'\n" +
 	"\x06ranges\x18\x01 \x03(\v2\x0f.kv.v1.KeyRangeR\x06ranges\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12 \n" +
 	"\fon_behalf_of\x18\x03 \x01(\tR\n" +
 	"onBehalfOf\x12\x16\n" +
-	"\x06writes\x18\x04 \x03(\fR\x06writes\x12!\n" +
-	"\fwrites_known\x18\x05 \x01(\bR\vwritesKnown\x12&\n" +
+	"\x06writes\x18\x04 \x03(\fR\x06writes\x12&\n" +
 	"\x0fusual_length_us\x18\x06 \x01(\x04R\rusualLengthUs\x12\x16\n" +
 	"\x06rested\x18\a \x01(\bR\x06rested\x12\x1c\n" +
 	"\tplacement\x18\b \x01(\tR\tplacement\x12+\n" +
-	"\x11delays_expiration\x18\t \x01(\bR\x10delaysExpiration\"\x0e\n" +
+	"\x11delays_expiration\x18\t \x01(\bR\x10delaysExpirationJ\x04\b\x05\x10\x06R\fwrites_known\"\x0e\n" +
 	"\fHoldResponse*\x9c\x01\n" +
 	"\fCheckVerdict\x12\x1d\n" +
 	"\x19CHECK_VERDICT_UNSPECIFIED\x10\x00\x12\x1b\n" +

@@ -1169,8 +1169,6 @@ type ClientHello struct {
 	ClientId []byte `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// Epoch of the map the client holds; 0 for none.
 	MapEpoch uint64 `protobuf:"varint,4,opt,name=map_epoch,json=mapEpoch,proto3" json:"map_epoch,omitempty"`
-	// The highest ErrorKind that the client knows. Only nodes of 0.8.0 read it.
-	NewestErrorKind uint32 `protobuf:"varint,5,opt,name=newest_error_kind,json=newestErrorKind,proto3" json:"newest_error_kind,omitempty"`
 	// The key prefixes under which the client may ask for cache leases: at most 16, none empty, and
 	// none covered by another.
 	LeasePrefixes [][]byte `protobuf:"bytes,6,rep,name=lease_prefixes,json=leasePrefixes,proto3" json:"lease_prefixes,omitempty"`
@@ -1235,13 +1233,6 @@ func (x *ClientHello) GetClientId() []byte {
 func (x *ClientHello) GetMapEpoch() uint64 {
 	if x != nil {
 		return x.MapEpoch
-	}
-	return 0
-}
-
-func (x *ClientHello) GetNewestErrorKind() uint32 {
-	if x != nil {
-		return x.NewestErrorKind
 	}
 	return 0
 }
@@ -1740,8 +1731,7 @@ type Operation struct {
 	IdempotencyKeyHash uint64 `protobuf:"fixed64,42,opt,name=idempotency_key_hash,json=idempotencyKeyHash,proto3" json:"idempotency_key_hash,omitempty"`
 	// Between nodes only: a get renews this reservation in its shard.
 	RenewsReservation uint64 `protobuf:"fixed64,50,opt,name=renews_reservation,json=renewsReservation,proto3" json:"renews_reservation,omitempty"`
-	// For restores only: the fence of the step that makes this write; see admin.v1.RestoreStep. It
-	// requires cluster version 9.
+	// For restores only: the fence of the step that makes this write; see admin.v1.RestoreStep.
 	RestoreFence uint64 `protobuf:"varint,53,opt,name=restore_fence,json=restoreFence,proto3" json:"restore_fence,omitempty"`
 	// Linearizable gets of one frame and shard with the same number, which is not 0, are read at one version
 	// as far as the node's limits allow. Their answers have settled and absent_since.
@@ -2571,9 +2561,6 @@ type Error struct {
 	RetryAfterUs uint64                 `protobuf:"varint,3,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
 	Shard        uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
 	NodeId       string                 `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// WRONG_TYPE or unset. Nodes of 0.8.0 may send INVALID as the kind beside it. Later ones do not,
-	// and the release after 0.9.0 will leave it unset.
-	ExactKind ErrorKind `protobuf:"varint,75,opt,name=exact_kind,json=exactKind,proto3,enum=kv.v1.ErrorKind" json:"exact_kind,omitempty"`
 	// With WRONG_TYPE: the key holds a collection that an import or a restore has not finished.
 	IncompleteCollection bool `protobuf:"varint,76,opt,name=incomplete_collection,json=incompleteCollection,proto3" json:"incomplete_collection,omitempty"`
 	// With INVALID: the shard remembers a different write with the same request ID.
@@ -2657,13 +2644,6 @@ func (x *Error) GetNodeId() string {
 		return x.NodeId
 	}
 	return ""
-}
-
-func (x *Error) GetExactKind() ErrorKind {
-	if x != nil {
-		return x.ExactKind
-	}
-	return ErrorKind_ERROR_KIND_NONE
 }
 
 func (x *Error) GetIncompleteCollection() bool {
@@ -6081,16 +6061,15 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"revokedKey\x12\x14\n" +
 	"\x05ended\x18\x05 \x01(\bR\x05ended\x12\x18\n" +
 	"\arenewed\x18\x06 \x01(\x04R\arenewed\x12\x1a\n" +
-	"\bexpiring\x18\a \x01(\bR\bexpiring\"\x81\x02\n" +
+	"\bexpiring\x18\a \x01(\bR\bexpiring\"\xee\x01\n" +
 	"\vClientHello\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\fR\bclientId\x12\x1b\n" +
-	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12*\n" +
-	"\x11newest_error_kind\x18\x05 \x01(\rR\x0fnewestErrorKind\x12%\n" +
+	"\tmap_epoch\x18\x04 \x01(\x04R\bmapEpoch\x12%\n" +
 	"\x0elease_prefixes\x18\x06 \x03(\fR\rleasePrefixes\x12(\n" +
-	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\b\x10\x10\"\xba\x03\n" +
+	"\x10routes_on_demand\x18\a \x01(\bR\x0eroutesOnDemandJ\x04\b\x05\x10\x06J\x04\b\b\x10\x10R\x11newest_error_kind\"\xba\x03\n" +
 	"\vServerFrame\x12(\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.kv.v1.ServerHelloR\x05hello\x12'\n" +
 	"\aanswers\x18\x02 \x03(\v2\r.kv.v1.AnswerR\aanswers\x12!\n" +
@@ -6226,15 +6205,13 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\vnew_version\x18\t \x01(\bR\n" +
 	"newVersion\x12\x19\n" +
 	"\bany_type\x18\n" +
-	" \x01(\bR\aanyType\"\xf4\x03\n" +
+	" \x01(\bR\aanyType\"\xd5\x03\n" +
 	"\x05Error\x12$\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x10.kv.v1.ErrorKindR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
 	"\x0eretry_after_us\x18\x03 \x01(\x04R\fretryAfterUs\x12\x14\n" +
 	"\x05shard\x18\x04 \x01(\x04R\x05shard\x12\x17\n" +
-	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x12/\n" +
-	"\n" +
-	"exact_kind\x18K \x01(\x0e2\x10.kv.v1.ErrorKindR\texactKind\x123\n" +
+	"\anode_id\x18\x05 \x01(\tR\x06nodeId\x123\n" +
 	"\x15incomplete_collection\x18L \x01(\bR\x14incompleteCollection\x12\x1b\n" +
 	"\treused_id\x18M \x01(\bR\breusedId\x12\x14\n" +
 	"\x05floor\x18N \x01(\x04R\x05floor\x12)\n" +
@@ -6244,7 +6221,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"notPrimary\x12)\n" +
 	"\x10outdated_compare\x18Z \x01(\rR\x0foutdatedCompare\x12\x1f\n" +
 	"\voutdated_at\x18[ \x01(\x04R\n" +
-	"outdatedAt\"\xe6\b\n" +
+	"outdatedAtJ\x04\bK\x10LR\n" +
+	"exact_kind\"\xe6\b\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12\x14\n" +
@@ -6818,95 +6796,94 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	1,   // 27: kv.v1.Leaf.kind:type_name -> kv.v1.OperationKind
 	4,   // 28: kv.v1.Leaf.expiry:type_name -> kv.v1.Expiry
 	7,   // 29: kv.v1.Error.kind:type_name -> kv.v1.ErrorKind
-	7,   // 30: kv.v1.Error.exact_kind:type_name -> kv.v1.ErrorKind
-	28,  // 31: kv.v1.Answer.error:type_name -> kv.v1.Error
-	8,   // 32: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
-	57,  // 33: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
-	58,  // 34: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
-	31,  // 35: kv.v1.Answer.previous:type_name -> kv.v1.Previous
-	32,  // 36: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
-	0,   // 37: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
-	30,  // 38: kv.v1.Answer.timing:type_name -> kv.v1.Timing
-	24,  // 39: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
-	20,  // 40: kv.v1.Answer.collection:type_name -> kv.v1.Collection
-	31,  // 41: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
-	20,  // 42: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
-	5,   // 43: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
-	8,   // 44: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
-	20,  // 45: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
-	54,  // 46: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 47: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
-	4,   // 48: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
-	8,   // 49: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
-	31,  // 50: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
-	54,  // 51: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
-	3,   // 52: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
-	8,   // 53: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
-	31,  // 54: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
-	54,  // 55: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 56: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
-	4,   // 57: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
-	54,  // 58: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
-	8,   // 59: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
-	22,  // 60: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
-	54,  // 61: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
-	32,  // 62: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
-	8,   // 63: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
-	24,  // 64: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
-	55,  // 65: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
-	9,   // 66: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
-	5,   // 67: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
-	46,  // 68: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
-	20,  // 69: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
-	28,  // 70: kv.v1.ScanPage.error:type_name -> kv.v1.Error
-	57,  // 71: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
-	58,  // 72: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
-	48,  // 73: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
-	8,   // 74: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
-	47,  // 75: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
-	55,  // 76: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
-	10,  // 77: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
-	2,   // 78: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
-	31,  // 79: kv.v1.Change.previous:type_name -> kv.v1.Previous
-	51,  // 80: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
-	28,  // 81: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
-	57,  // 82: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
-	58,  // 83: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
-	52,  // 84: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
-	11,  // 85: kv.v1.Replica.role:type_name -> kv.v1.Role
-	55,  // 86: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
-	56,  // 87: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
-	57,  // 88: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
-	59,  // 89: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
-	63,  // 90: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
-	64,  // 91: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
-	62,  // 92: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
-	61,  // 93: kv.v1.ShardMap.site:type_name -> kv.v1.Site
-	55,  // 94: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
-	55,  // 95: kv.v1.Fence.arc:type_name -> kv.v1.Arc
-	12,  // 96: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
-	33,  // 97: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
-	35,  // 98: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
-	37,  // 99: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
-	39,  // 100: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
-	41,  // 101: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
-	43,  // 102: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
-	45,  // 103: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
-	50,  // 104: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
-	16,  // 105: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
-	34,  // 106: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
-	36,  // 107: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
-	38,  // 108: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
-	40,  // 109: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
-	42,  // 110: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
-	44,  // 111: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
-	49,  // 112: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
-	53,  // 113: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
-	105, // [105:114] is the sub-list for method output_type
-	96,  // [96:105] is the sub-list for method input_type
-	96,  // [96:96] is the sub-list for extension type_name
-	96,  // [96:96] is the sub-list for extension extendee
-	0,   // [0:96] is the sub-list for field type_name
+	28,  // 30: kv.v1.Answer.error:type_name -> kv.v1.Error
+	8,   // 31: kv.v1.Answer.served_by:type_name -> kv.v1.ServedBy
+	57,  // 32: kv.v1.Answer.record:type_name -> kv.v1.ShardRecord
+	58,  // 33: kv.v1.Answer.leader:type_name -> kv.v1.LeaderHint
+	31,  // 34: kv.v1.Answer.previous:type_name -> kv.v1.Previous
+	32,  // 35: kv.v1.Answer.leaves:type_name -> kv.v1.LeafAnswer
+	0,   // 36: kv.v1.Answer.lease_result:type_name -> kv.v1.LeaseResult
+	30,  // 37: kv.v1.Answer.timing:type_name -> kv.v1.Timing
+	24,  // 38: kv.v1.Answer.versions:type_name -> kv.v1.ArcVersion
+	20,  // 39: kv.v1.Answer.collection:type_name -> kv.v1.Collection
+	31,  // 40: kv.v1.LeafAnswer.previous:type_name -> kv.v1.Previous
+	20,  // 41: kv.v1.LeafAnswer.collection:type_name -> kv.v1.Collection
+	5,   // 42: kv.v1.GetRequest.level:type_name -> kv.v1.ReadLevel
+	8,   // 43: kv.v1.GetResponse.served_by:type_name -> kv.v1.ServedBy
+	20,  // 44: kv.v1.GetResponse.collection:type_name -> kv.v1.Collection
+	54,  // 45: kv.v1.PutRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 46: kv.v1.PutRequest.condition:type_name -> kv.v1.Condition
+	4,   // 47: kv.v1.PutRequest.expiry:type_name -> kv.v1.Expiry
+	8,   // 48: kv.v1.PutResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 49: kv.v1.PutResponse.previous:type_name -> kv.v1.Previous
+	54,  // 50: kv.v1.DeleteRequest.request_id:type_name -> kv.v1.RequestId
+	3,   // 51: kv.v1.DeleteRequest.condition:type_name -> kv.v1.Condition
+	8,   // 52: kv.v1.DeleteResponse.served_by:type_name -> kv.v1.ServedBy
+	31,  // 53: kv.v1.DeleteResponse.previous:type_name -> kv.v1.Previous
+	54,  // 54: kv.v1.AddRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 55: kv.v1.AddResponse.served_by:type_name -> kv.v1.ServedBy
+	4,   // 56: kv.v1.ExpireRequest.expiry:type_name -> kv.v1.Expiry
+	54,  // 57: kv.v1.ExpireRequest.request_id:type_name -> kv.v1.RequestId
+	8,   // 58: kv.v1.ExpireResponse.served_by:type_name -> kv.v1.ServedBy
+	22,  // 59: kv.v1.TxnRequest.txn:type_name -> kv.v1.Txn
+	54,  // 60: kv.v1.TxnRequest.request_id:type_name -> kv.v1.RequestId
+	32,  // 61: kv.v1.TxnResponse.leaves:type_name -> kv.v1.LeafAnswer
+	8,   // 62: kv.v1.TxnResponse.served_by:type_name -> kv.v1.ServedBy
+	24,  // 63: kv.v1.TxnResponse.versions:type_name -> kv.v1.ArcVersion
+	55,  // 64: kv.v1.ScanRequest.slots:type_name -> kv.v1.Arc
+	9,   // 65: kv.v1.ScanRequest.order:type_name -> kv.v1.ScanOrder
+	5,   // 66: kv.v1.ScanRequest.level:type_name -> kv.v1.ReadLevel
+	46,  // 67: kv.v1.ScanRequest.summing:type_name -> kv.v1.ScanSumming
+	20,  // 68: kv.v1.ScanItem.collection:type_name -> kv.v1.Collection
+	28,  // 69: kv.v1.ScanPage.error:type_name -> kv.v1.Error
+	57,  // 70: kv.v1.ScanPage.record:type_name -> kv.v1.ShardRecord
+	58,  // 71: kv.v1.ScanPage.leader:type_name -> kv.v1.LeaderHint
+	48,  // 72: kv.v1.ScanPage.items:type_name -> kv.v1.ScanItem
+	8,   // 73: kv.v1.ScanPage.served_by:type_name -> kv.v1.ServedBy
+	47,  // 74: kv.v1.ScanPage.sums:type_name -> kv.v1.ScanSum
+	55,  // 75: kv.v1.WatchRequest.slots:type_name -> kv.v1.Arc
+	10,  // 76: kv.v1.Change.kind:type_name -> kv.v1.ChangeKind
+	2,   // 77: kv.v1.Change.collection_type:type_name -> kv.v1.CollectionType
+	31,  // 78: kv.v1.Change.previous:type_name -> kv.v1.Previous
+	51,  // 79: kv.v1.ChangeSet.changes:type_name -> kv.v1.Change
+	28,  // 80: kv.v1.WatchFrame.error:type_name -> kv.v1.Error
+	57,  // 81: kv.v1.WatchFrame.record:type_name -> kv.v1.ShardRecord
+	58,  // 82: kv.v1.WatchFrame.leader:type_name -> kv.v1.LeaderHint
+	52,  // 83: kv.v1.WatchFrame.sets:type_name -> kv.v1.ChangeSet
+	11,  // 84: kv.v1.Replica.role:type_name -> kv.v1.Role
+	55,  // 85: kv.v1.ShardRecord.arc:type_name -> kv.v1.Arc
+	56,  // 86: kv.v1.ShardRecord.replicas:type_name -> kv.v1.Replica
+	57,  // 87: kv.v1.ShardMap.shards:type_name -> kv.v1.ShardRecord
+	59,  // 88: kv.v1.ShardMap.nodes:type_name -> kv.v1.NodeInfo
+	63,  // 89: kv.v1.ShardMap.fences:type_name -> kv.v1.Fence
+	64,  // 90: kv.v1.ShardMap.settings:type_name -> kv.v1.ShardMap.SettingsEntry
+	62,  // 91: kv.v1.ShardMap.purged:type_name -> kv.v1.PurgeFloor
+	61,  // 92: kv.v1.ShardMap.site:type_name -> kv.v1.Site
+	55,  // 93: kv.v1.PurgeFloor.arc:type_name -> kv.v1.Arc
+	55,  // 94: kv.v1.Fence.arc:type_name -> kv.v1.Arc
+	12,  // 95: kv.v1.KV.Stream:input_type -> kv.v1.ClientFrame
+	33,  // 96: kv.v1.KV.Get:input_type -> kv.v1.GetRequest
+	35,  // 97: kv.v1.KV.Put:input_type -> kv.v1.PutRequest
+	37,  // 98: kv.v1.KV.Delete:input_type -> kv.v1.DeleteRequest
+	39,  // 99: kv.v1.KV.Add:input_type -> kv.v1.AddRequest
+	41,  // 100: kv.v1.KV.Expire:input_type -> kv.v1.ExpireRequest
+	43,  // 101: kv.v1.KV.Txn:input_type -> kv.v1.TxnRequest
+	45,  // 102: kv.v1.KV.Scan:input_type -> kv.v1.ScanRequest
+	50,  // 103: kv.v1.KV.Watch:input_type -> kv.v1.WatchRequest
+	16,  // 104: kv.v1.KV.Stream:output_type -> kv.v1.ServerFrame
+	34,  // 105: kv.v1.KV.Get:output_type -> kv.v1.GetResponse
+	36,  // 106: kv.v1.KV.Put:output_type -> kv.v1.PutResponse
+	38,  // 107: kv.v1.KV.Delete:output_type -> kv.v1.DeleteResponse
+	40,  // 108: kv.v1.KV.Add:output_type -> kv.v1.AddResponse
+	42,  // 109: kv.v1.KV.Expire:output_type -> kv.v1.ExpireResponse
+	44,  // 110: kv.v1.KV.Txn:output_type -> kv.v1.TxnResponse
+	49,  // 111: kv.v1.KV.Scan:output_type -> kv.v1.ScanPage
+	53,  // 112: kv.v1.KV.Watch:output_type -> kv.v1.WatchFrame
+	104, // [104:113] is the sub-list for method output_type
+	95,  // [95:104] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }

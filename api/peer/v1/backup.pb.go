@@ -215,7 +215,7 @@ func (x *PrimaryLease) GetRevision() uint64 {
 // RestorePeriod is the time during which the cluster had only a part of a backup.
 type RestorePeriod struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in admin.v1.MarkRestoreRequest.
+	// The ID of the backup.
 	Backup string `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
 	FromUs int64  `protobuf:"varint,2,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"`
 	// 0 while the restore is unfinished.
@@ -363,42 +363,6 @@ func (x *BackupJobRequest) GetJob() *BackupJob {
 	return nil
 }
 
-type OfferBackupJobResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *OfferBackupJobResponse) Reset() {
-	*x = OfferBackupJobResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *OfferBackupJobResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*OfferBackupJobResponse) ProtoMessage() {}
-
-func (x *OfferBackupJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use OfferBackupJobResponse.ProtoReflect.Descriptor instead.
-func (*OfferBackupJobResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{5}
-}
-
 type CheckBackupJobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Why the node could not run the job; empty if it could.
@@ -411,7 +375,7 @@ type CheckBackupJobResponse struct {
 
 func (x *CheckBackupJobResponse) Reset() {
 	*x = CheckBackupJobResponse{}
-	mi := &file_peer_v1_backup_proto_msgTypes[6]
+	mi := &file_peer_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +387,7 @@ func (x *CheckBackupJobResponse) String() string {
 func (*CheckBackupJobResponse) ProtoMessage() {}
 
 func (x *CheckBackupJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_backup_proto_msgTypes[6]
+	mi := &file_peer_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +400,7 @@ func (x *CheckBackupJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBackupJobResponse.ProtoReflect.Descriptor instead.
 func (*CheckBackupJobResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_backup_proto_rawDescGZIP(), []int{6}
+	return file_peer_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CheckBackupJobResponse) GetProblem() string {
@@ -482,16 +446,14 @@ const file_peer_v1_backup_proto_rawDesc = "" +
 	"\x10BackupJobRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12$\n" +
-	"\x03job\x18\x02 \x01(\v2\x12.peer.v1.BackupJobR\x03job\"\x18\n" +
-	"\x16OfferBackupJobResponse\"I\n" +
+	"\x03job\x18\x02 \x01(\v2\x12.peer.v1.BackupJobR\x03job\"I\n" +
 	"\x16CheckBackupJobResponse\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x15\n" +
-	"\x06to_key\x18\x02 \x01(\tR\x05toKey2\xb2\x03\n" +
+	"\x06to_key\x18\x02 \x01(\tR\x05toKey2\xe4\x02\n" +
 	"\n" +
 	"BackupJobs\x12>\n" +
 	"\rReadBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12>\n" +
-	"\rSwapBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12L\n" +
-	"\x0eOfferBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.OfferBackupJobResponse\x12>\n" +
+	"\rSwapBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12>\n" +
 	"\rSaveBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x12.peer.v1.BackupJob\x12L\n" +
 	"\x0eCheckBackupJob\x12\x19.peer.v1.BackupJobRequest\x1a\x1f.peer.v1.CheckBackupJobResponse\x12H\n" +
 	"\fFlushChanges\x12\x19.peer.v1.BackupJobRequest\x1a\x1d.peer.v1.FlushChangesResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
@@ -508,38 +470,35 @@ func file_peer_v1_backup_proto_rawDescGZIP() []byte {
 	return file_peer_v1_backup_proto_rawDescData
 }
 
-var file_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_peer_v1_backup_proto_goTypes = []any{
 	(*BackupJob)(nil),              // 0: peer.v1.BackupJob
 	(*PrimaryLease)(nil),           // 1: peer.v1.PrimaryLease
 	(*RestorePeriod)(nil),          // 2: peer.v1.RestorePeriod
 	(*FlushChangesResponse)(nil),   // 3: peer.v1.FlushChangesResponse
 	(*BackupJobRequest)(nil),       // 4: peer.v1.BackupJobRequest
-	(*OfferBackupJobResponse)(nil), // 5: peer.v1.OfferBackupJobResponse
-	(*CheckBackupJobResponse)(nil), // 6: peer.v1.CheckBackupJobResponse
-	(*v1.BackupSchedule)(nil),      // 7: admin.v1.BackupSchedule
-	(*v1.BackupProgress)(nil),      // 8: admin.v1.BackupProgress
+	(*CheckBackupJobResponse)(nil), // 5: peer.v1.CheckBackupJobResponse
+	(*v1.BackupSchedule)(nil),      // 6: admin.v1.BackupSchedule
+	(*v1.BackupProgress)(nil),      // 7: admin.v1.BackupProgress
 }
 var file_peer_v1_backup_proto_depIdxs = []int32{
-	7,  // 0: peer.v1.BackupJob.schedule:type_name -> admin.v1.BackupSchedule
-	8,  // 1: peer.v1.BackupJob.progress:type_name -> admin.v1.BackupProgress
+	6,  // 0: peer.v1.BackupJob.schedule:type_name -> admin.v1.BackupSchedule
+	7,  // 1: peer.v1.BackupJob.progress:type_name -> admin.v1.BackupProgress
 	2,  // 2: peer.v1.BackupJob.last_restore:type_name -> peer.v1.RestorePeriod
 	1,  // 3: peer.v1.BackupJob.lease:type_name -> peer.v1.PrimaryLease
 	0,  // 4: peer.v1.BackupJobRequest.job:type_name -> peer.v1.BackupJob
 	4,  // 5: peer.v1.BackupJobs.ReadBackupJob:input_type -> peer.v1.BackupJobRequest
 	4,  // 6: peer.v1.BackupJobs.SwapBackupJob:input_type -> peer.v1.BackupJobRequest
-	4,  // 7: peer.v1.BackupJobs.OfferBackupJob:input_type -> peer.v1.BackupJobRequest
-	4,  // 8: peer.v1.BackupJobs.SaveBackupJob:input_type -> peer.v1.BackupJobRequest
-	4,  // 9: peer.v1.BackupJobs.CheckBackupJob:input_type -> peer.v1.BackupJobRequest
-	4,  // 10: peer.v1.BackupJobs.FlushChanges:input_type -> peer.v1.BackupJobRequest
-	0,  // 11: peer.v1.BackupJobs.ReadBackupJob:output_type -> peer.v1.BackupJob
-	0,  // 12: peer.v1.BackupJobs.SwapBackupJob:output_type -> peer.v1.BackupJob
-	5,  // 13: peer.v1.BackupJobs.OfferBackupJob:output_type -> peer.v1.OfferBackupJobResponse
-	0,  // 14: peer.v1.BackupJobs.SaveBackupJob:output_type -> peer.v1.BackupJob
-	6,  // 15: peer.v1.BackupJobs.CheckBackupJob:output_type -> peer.v1.CheckBackupJobResponse
-	3,  // 16: peer.v1.BackupJobs.FlushChanges:output_type -> peer.v1.FlushChangesResponse
-	11, // [11:17] is the sub-list for method output_type
-	5,  // [5:11] is the sub-list for method input_type
+	4,  // 7: peer.v1.BackupJobs.SaveBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 8: peer.v1.BackupJobs.CheckBackupJob:input_type -> peer.v1.BackupJobRequest
+	4,  // 9: peer.v1.BackupJobs.FlushChanges:input_type -> peer.v1.BackupJobRequest
+	0,  // 10: peer.v1.BackupJobs.ReadBackupJob:output_type -> peer.v1.BackupJob
+	0,  // 11: peer.v1.BackupJobs.SwapBackupJob:output_type -> peer.v1.BackupJob
+	0,  // 12: peer.v1.BackupJobs.SaveBackupJob:output_type -> peer.v1.BackupJob
+	5,  // 13: peer.v1.BackupJobs.CheckBackupJob:output_type -> peer.v1.CheckBackupJobResponse
+	3,  // 14: peer.v1.BackupJobs.FlushChanges:output_type -> peer.v1.FlushChangesResponse
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -556,7 +515,7 @@ func file_peer_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_backup_proto_rawDesc), len(file_peer_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,7 +23,6 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	BackupJobs_ReadBackupJob_FullMethodName  = "/peer.v1.BackupJobs/ReadBackupJob"
 	BackupJobs_SwapBackupJob_FullMethodName  = "/peer.v1.BackupJobs/SwapBackupJob"
-	BackupJobs_OfferBackupJob_FullMethodName = "/peer.v1.BackupJobs/OfferBackupJob"
 	BackupJobs_SaveBackupJob_FullMethodName  = "/peer.v1.BackupJobs/SaveBackupJob"
 	BackupJobs_CheckBackupJob_FullMethodName = "/peer.v1.BackupJobs/CheckBackupJob"
 	BackupJobs_FlushChanges_FullMethodName   = "/peer.v1.BackupJobs/FlushChanges"
@@ -37,9 +36,7 @@ type BackupJobsClient interface {
 	ReadBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*BackupJob, error)
 	// SwapBackupJob stores the job there if the stored one still has its version.
 	SwapBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*BackupJob, error)
-	// OfferBackupJob gives a node a copy of the job.
-	OfferBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*OfferBackupJobResponse, error)
-	// SaveBackupJob is OfferBackupJob, but returns the node's copy when that is on its disk.
+	// SaveBackupJob gives a node a copy of the job, and returns the node's copy when that is on its disk.
 	SaveBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*BackupJob, error)
 	// CheckBackupJob asks whether a node could run the job.
 	CheckBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*CheckBackupJobResponse, error)
@@ -69,16 +66,6 @@ func (c *backupJobsClient) SwapBackupJob(ctx context.Context, in *BackupJobReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BackupJob)
 	err := c.cc.Invoke(ctx, BackupJobs_SwapBackupJob_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *backupJobsClient) OfferBackupJob(ctx context.Context, in *BackupJobRequest, opts ...grpc.CallOption) (*OfferBackupJobResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(OfferBackupJobResponse)
-	err := c.cc.Invoke(ctx, BackupJobs_OfferBackupJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -123,9 +110,7 @@ type BackupJobsServer interface {
 	ReadBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error)
 	// SwapBackupJob stores the job there if the stored one still has its version.
 	SwapBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error)
-	// OfferBackupJob gives a node a copy of the job.
-	OfferBackupJob(context.Context, *BackupJobRequest) (*OfferBackupJobResponse, error)
-	// SaveBackupJob is OfferBackupJob, but returns the node's copy when that is on its disk.
+	// SaveBackupJob gives a node a copy of the job, and returns the node's copy when that is on its disk.
 	SaveBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error)
 	// CheckBackupJob asks whether a node could run the job.
 	CheckBackupJob(context.Context, *BackupJobRequest) (*CheckBackupJobResponse, error)
@@ -146,9 +131,6 @@ func (UnimplementedBackupJobsServer) ReadBackupJob(context.Context, *BackupJobRe
 }
 func (UnimplementedBackupJobsServer) SwapBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error) {
 	return nil, status.Error(codes.Unimplemented, "method SwapBackupJob not implemented")
-}
-func (UnimplementedBackupJobsServer) OfferBackupJob(context.Context, *BackupJobRequest) (*OfferBackupJobResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method OfferBackupJob not implemented")
 }
 func (UnimplementedBackupJobsServer) SaveBackupJob(context.Context, *BackupJobRequest) (*BackupJob, error) {
 	return nil, status.Error(codes.Unimplemented, "method SaveBackupJob not implemented")
@@ -212,24 +194,6 @@ func _BackupJobs_SwapBackupJob_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(BackupJobsServer).SwapBackupJob(ctx, req.(*BackupJobRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _BackupJobs_OfferBackupJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(BackupJobRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(BackupJobsServer).OfferBackupJob(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: BackupJobs_OfferBackupJob_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(BackupJobsServer).OfferBackupJob(ctx, req.(*BackupJobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -302,10 +266,6 @@ var BackupJobs_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SwapBackupJob",
 			Handler:    _BackupJobs_SwapBackupJob_Handler,
-		},
-		{
-			MethodName: "OfferBackupJob",
-			Handler:    _BackupJobs_OfferBackupJob_Handler,
 		},
 		{
 			MethodName: "SaveBackupJob",

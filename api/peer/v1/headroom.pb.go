@@ -72,9 +72,7 @@ type HeadroomResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The shards that this node leads and that lack a copy.
 	LackingShards []uint64 `protobuf:"varint,1,rep,packed,name=lacking_shards,json=lackingShards,proto3" json:"lacking_shards,omitempty"`
-	// Set if spare is below 1. A sender of 0.8.0 knows only this, and then slows down.
-	Strained bool `protobuf:"varint,4,opt,name=strained,proto3" json:"strained,omitempty"`
-	// 1 minus the pressure on the repairs that affect the node. A node of 0.8.0 leaves it at 0.
+	// 1 minus the pressure on the repairs that affect the node.
 	Spare         float64 `protobuf:"fixed64,5,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -117,13 +115,6 @@ func (x *HeadroomResponse) GetLackingShards() []uint64 {
 	return nil
 }
 
-func (x *HeadroomResponse) GetStrained() bool {
-	if x != nil {
-		return x.Strained
-	}
-	return false
-}
-
 func (x *HeadroomResponse) GetSpare() float64 {
 	if x != nil {
 		return x.Spare
@@ -137,11 +128,10 @@ const file_peer_v1_headroom_proto_rawDesc = "" +
 	"\n" +
 	"\x16peer/v1/headroom.proto\x12\apeer.v1\x1a\x12peer/v1/peer.proto\"7\n" +
 	"\x0fHeadroomRequest\x12$\n" +
-	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\"\x86\x01\n" +
+	"\x05hello\x18\x01 \x01(\v2\x0e.peer.v1.HelloR\x05hello\"z\n" +
 	"\x10HeadroomResponse\x12%\n" +
-	"\x0elacking_shards\x18\x01 \x03(\x04R\rlackingShards\x12\x1a\n" +
-	"\bstrained\x18\x04 \x01(\bR\bstrained\x12\x14\n" +
-	"\x05spare\x18\x05 \x01(\x01R\x05spareJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04R\x05readsR\x06writes2J\n" +
+	"\x0elacking_shards\x18\x01 \x03(\x04R\rlackingShards\x12\x14\n" +
+	"\x05spare\x18\x05 \x01(\x01R\x05spareJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04J\x04\b\x04\x10\x05R\x05readsR\x06writesR\bstrained2J\n" +
 	"\bHeadroom\x12>\n" +
 	"\aMeasure\x12\x18.peer.v1.HeadroomRequest\x1a\x19.peer.v1.HeadroomResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
 

@@ -1770,10 +1770,8 @@ type PrepareSplitResponse struct {
 	Bytes  uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Middle uint32 `protobuf:"varint,3,opt,name=middle,proto3" json:"middle,omitempty"`
 	Before uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
-	// The slot from which on about half of the keys lie that were served here lately; 0 if a split
-	// would not share them.
-	LoadMiddle uint32 `protobuf:"varint,5,opt,name=load_middle,json=loadMiddle,proto3" json:"load_middle,omitempty"`
-	// The same for the keys that were written here lately, and for the ephemeral keys.
+	// The slot from which on about half of the keys lie that were written here lately, and the same for
+	// the ephemeral keys; 0 if a split would not share them.
 	WriteMiddle     uint32 `protobuf:"varint,6,opt,name=write_middle,json=writeMiddle,proto3" json:"write_middle,omitempty"`
 	EphemeralMiddle uint32 `protobuf:"varint,7,opt,name=ephemeral_middle,json=ephemeralMiddle,proto3" json:"ephemeral_middle,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -1834,13 +1832,6 @@ func (x *PrepareSplitResponse) GetMiddle() uint32 {
 func (x *PrepareSplitResponse) GetBefore() uint64 {
 	if x != nil {
 		return x.Before
-	}
-	return 0
-}
-
-func (x *PrepareSplitResponse) GetLoadMiddle() uint32 {
-	if x != nil {
-		return x.LoadMiddle
 	}
 	return 0
 }
@@ -2452,7 +2443,7 @@ type Hello struct {
 	NewestLevel uint32 `protobuf:"varint,6,opt,name=newest_level,json=newestLevel,proto3" json:"newest_level,omitempty"`
 	// Unset by versions that do not track generations.
 	Generations *Generations `protobuf:"bytes,7,opt,name=generations,proto3" json:"generations,omitempty"`
-	// Where other nodes reach the sender. Empty before release 0.8.0.
+	// Where other nodes reach the sender.
 	Address       string `protobuf:"bytes,8,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6422,16 +6413,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05flush\x18\x03 \x01(\bR\x05flush\"\xf7\x01\n" +
+	"\x05flush\x18\x03 \x01(\bR\x05flush\"\xe9\x01\n" +
 	"\x14PrepareSplitResponse\x12*\n" +
 	"\x06record\x18\x01 \x01(\v2\x12.kv.v1.ShardRecordR\x06record\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06middle\x18\x03 \x01(\rR\x06middle\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x1f\n" +
-	"\vload_middle\x18\x05 \x01(\rR\n" +
-	"loadMiddle\x12!\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\x12!\n" +
 	"\fwrite_middle\x18\x06 \x01(\rR\vwriteMiddle\x12)\n" +
-	"\x10ephemeral_middle\x18\a \x01(\rR\x0fephemeralMiddle\"\x9e\x01\n" +
+	"\x10ephemeral_middle\x18\a \x01(\rR\x0fephemeralMiddleJ\x04\b\x05\x10\x06R\vload_middle\"\x9e\x01\n" +
 	"\x11SplitShardRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +

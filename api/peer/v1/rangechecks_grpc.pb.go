@@ -39,10 +39,10 @@ type RangeChecksClient interface {
 	// its placement, a second response says that a write has begun to wait for the hold.
 	PlaceHold(ctx context.Context, in *v1.HoldRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.HoldResponse], error)
 	// ChargeHold has a hold count against the node's budgets from now on, because a write waits for it on
-	// some node. Nodes before release 0.8.0 do not implement it.
+	// some node.
 	ChargeHold(ctx context.Context, in *ChargeHoldRequest, opts ...grpc.CallOption) (*ChargeHoldResponse, error)
 	// TakeTurn responds once, when the earlier turns of the hold's rivals at this node have ended. It holds
-	// nothing. The turn ends with the call. Nodes before release 0.8.0 do not implement it.
+	// nothing. The turn ends with the call.
 	TakeTurn(ctx context.Context, in *TakeTurnRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.HoldResponse], error)
 }
 
@@ -123,10 +123,10 @@ type RangeChecksServer interface {
 	// its placement, a second response says that a write has begun to wait for the hold.
 	PlaceHold(*v1.HoldRequest, grpc.ServerStreamingServer[v1.HoldResponse]) error
 	// ChargeHold has a hold count against the node's budgets from now on, because a write waits for it on
-	// some node. Nodes before release 0.8.0 do not implement it.
+	// some node.
 	ChargeHold(context.Context, *ChargeHoldRequest) (*ChargeHoldResponse, error)
 	// TakeTurn responds once, when the earlier turns of the hold's rivals at this node have ended. It holds
-	// nothing. The turn ends with the call. Nodes before release 0.8.0 do not implement it.
+	// nothing. The turn ends with the call.
 	TakeTurn(*TakeTurnRequest, grpc.ServerStreamingServer[v1.HoldResponse]) error
 	mustEmbedUnimplementedRangeChecksServer()
 }

@@ -243,7 +243,7 @@ type DirectRequest struct {
 	Replay     []byte `protobuf:"bytes,4,opt,name=replay,proto3" json:"replay,omitempty"`
 	// The shard deletes some of its keys, as a part of this round.
 	ClearRound uint64 `protobuf:"varint,5,opt,name=clear_round,json=clearRound,proto3" json:"clear_round,omitempty"`
-	// Encoded as in the log. It requires cluster version 9.
+	// Encoded as in the log.
 	RestoreSwitch []byte `protobuf:"bytes,9,opt,name=restore_switch,json=restoreSwitch,proto3" json:"restore_switch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

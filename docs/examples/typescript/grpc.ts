@@ -149,7 +149,7 @@ function decode({ key, value }: pb.ScanItem | pb.Change) {
 /** Returns the kind of an error that a node has reported. Several kinds share a status code. */
 export function kindOf(error: unknown): pb.ErrorKind | undefined {
   const [detail] = ConnectError.from(error).findDetails(pb.ErrorSchema);
-  return detail && (detail.exactKind || detail.kind);
+  return detail?.kind;
 }
 
 const TRANSIENT_KINDS = [

@@ -3,9 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
-	"slices"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -22,18 +20,6 @@ func Checked(ctx context.Context) context.Context { return context.WithValue(ctx
 func IsChecked(ctx context.Context, stored []byte) bool {
 	db, _ := database.Split(stored)
 	return db == database.Namespaces && ctx.Value(checkedKey{}) != nil
-}
-
-// UsesNamespaces reports whether a table has anything that nodes without etcd namespaces would refuse or ignore.
-func UsesNamespaces(t *adminv1.AccessTable) bool {
-	for _, role := range t.GetRoles() {
-		for _, other := range role.GetDatabases() {
-			if other.GetDatabase() == uint32(database.Namespaces) {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(t.GetUsers(), func(user *adminv1.AccessUser) bool { return user.GetNamespace() != "" })
 }
 
 // Namespace returns the namespace that a caller's identity selects. Where nobody has to identify themselves, it

@@ -180,10 +180,9 @@ var ofMethod = map[string]Right{
 	adminv1.BackupKeys_GetBackupKeys_FullMethodName: Backup,
 	adminv1.BackupKeys_SetBackupKeys_FullMethodName: Backup,
 
-	adminv1.Admin_CreateCut_FullMethodName:   Backup,
-	adminv1.Admin_ReadCut_FullMethodName:     Backup,
-	adminv1.Admin_EndCut_FullMethodName:      Backup,
-	adminv1.Admin_MarkRestore_FullMethodName: Backup,
+	adminv1.Admin_CreateCut_FullMethodName: Backup,
+	adminv1.Admin_ReadCut_FullMethodName:   Backup,
+	adminv1.Admin_EndCut_FullMethodName:    Backup,
 
 	adminv1.Clock_ClusterTime_FullMethodName: Keys, // whoever may write a key may restore it
 

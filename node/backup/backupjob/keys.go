@@ -6,7 +6,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/control/catalog"
@@ -51,9 +50,6 @@ func (s keyService) SetBackupKeys(ctx context.Context, req *adminv1.SetBackupKey
 	}
 	system, err := s.j.o.Controller.Lead()
 	if err != nil {
-		return nil, err
-	}
-	if err := feature.BackupKeys.Require(s.j.o.Map().Level()); err != nil {
 		return nil, err
 	}
 	previous, err := system.SetSetting(ctx, shardmap.BackupKeysSetting, req.GetToKey())

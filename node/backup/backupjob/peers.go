@@ -87,15 +87,6 @@ func (s peerService) SwapBackupJob(ctx context.Context, req *peerv1.BackupJobReq
 	})
 }
 
-// OfferBackupJob implements peerv1.BackupJobsServer. Only nodes of release 0.8.0 call it.
-func (s peerService) OfferBackupJob(_ context.Context, req *peerv1.BackupJobRequest) (*peerv1.OfferBackupJobResponse, error) {
-	if err := s.admit(req); err != nil {
-		return nil, err
-	}
-	s.j.offer(req.GetJob())
-	return &peerv1.OfferBackupJobResponse{}, nil
-}
-
 // CheckBackupJob implements peerv1.BackupJobsServer.
 func (s peerService) CheckBackupJob(ctx context.Context, req *peerv1.BackupJobRequest) (*peerv1.CheckBackupJobResponse, error) {
 	if err := s.admit(req); err != nil {

@@ -10,7 +10,6 @@ import (
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
 	"github.com/ringfort/ringfort/node/control/catalog"
@@ -25,9 +24,6 @@ const (
 )
 
 var (
-	// ErrOldKvctl refuses a restore whose writes would have no fence.
-	ErrOldKvctl = kverr.New(kverr.Conflict, "this kvctl cannot keep clients out during a restore: use the kvctl of release 0.9.0 or later")
-
 	errNotEmpty = kverr.New(kverr.Conflict, "the cluster is not empty, so nothing was restored: stop the applications that write to it")
 	errEnded    = kverr.New(kverr.Conflict, "the restore that this process has joined has ended, or another command has taken it over")
 )
@@ -89,13 +85,9 @@ func (v *Service) call(ctx context.Context, do func(*session) error) error {
 	return nil
 }
 
-// requireFences guards everything but reading the state and removing the mark. An upgrade needs those two,
-// because it cannot be finished while a restore is unfinished.
-func (v *Service) requireFences() error { return feature.FencedRestores.Require(v.o.Map().Level()) }
-
 // callOn is call for one restore.
 func (v *Service) callOn(ctx context.Context, id uint64, do func(*session) error) error {
-	if err := v.requireFences(); err != nil {
+	if err := restoring.RequireMigrated(v.o.Map()); err != nil {
 		return err
 	}
 	return v.call(ctx, func(s *session) error {
@@ -152,10 +144,7 @@ func (v *Service) GetSharedRestore(ctx context.Context, _ *adminv1.GetSharedRest
 // BeginSharedRestore implements adminv1.SharedRestoresServer. A mark without a record is left by a seeding,
 // a recreation, a promotion or a recovery of the system shard.
 func (v *Service) BeginSharedRestore(ctx context.Context, req *adminv1.BeginSharedRestoreRequest) (*adminv1.BeginSharedRestoreResponse, error) {
-	if !req.GetFenced() {
-		return nil, ErrOldKvctl
-	}
-	if err := v.requireFences(); err != nil {
+	if err := restoring.RequireMigrated(v.o.Map()); err != nil {
 		return nil, err
 	}
 	if err := restoring.Check(req.GetMark()); err != nil {
@@ -282,7 +271,7 @@ func (v *Service) ReportRestoreStep(ctx context.Context, req *adminv1.ReportRest
 
 // AbandonSharedRestore implements adminv1.SharedRestoresServer.
 func (v *Service) AbandonSharedRestore(ctx context.Context, req *adminv1.AbandonSharedRestoreRequest) (*adminv1.AbandonSharedRestoreResponse, error) {
-	if err := v.requireFences(); err != nil && req.GetInstallFence() {
+	if err := restoring.RequireMigrated(v.o.Map()); err != nil && req.GetInstallFence() {
 		return nil, err
 	}
 	resp := new(adminv1.AbandonSharedRestoreResponse)

@@ -10,7 +10,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/collection"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/slottag"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
@@ -59,9 +58,6 @@ func (s *sender) addChange(ctx context.Context, c *kvv1.Change) error {
 		_, patch := collection.CutRename(c.Value)
 		return s.addPatch(ctx, c.Key, patch, c.ExpiresUs)
 	case kvv1.ChangeKind_CHANGE_KIND_FLUSH:
-		if err := feature.Flushes.Require(s.current().Level()); err != nil {
-			return fmt.Errorf("the recording has a flush: %w", err)
-		}
 		return s.add(ctx, state.Op{Kind: state.OpFlush, Key: c.Key})
 	}
 	return fmt.Errorf("the recording has a change of the unknown kind %d: upgrade the standby", c.Kind)
@@ -73,11 +69,6 @@ func (s *sender) addPatch(ctx context.Context, key, encoded []byte, expires uint
 	patch, err := collection.DecodePatch(encoded)
 	if err != nil {
 		return fmt.Errorf("slot %d: %w", shardmap.SlotOf(key), err)
-	}
-	if patch.Type == collection.Namespace {
-		if err := feature.Namespaces.Require(s.current().Level()); err != nil {
-			return fmt.Errorf("the primary has an etcd namespace: %w", err)
-		}
 	}
 	pages := slices.Collect(patch.Pages())
 	for i, page := range pages {

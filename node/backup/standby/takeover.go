@@ -2,13 +2,11 @@ package standby
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/control/registry"
@@ -72,12 +70,10 @@ func (t *task) addSettings(ctx context.Context) error {
 // checkSetting returns why this cluster cannot store a setting.
 func (t *task) checkSetting(name, value string) error {
 	if name == shardmap.BackupKeysSetting {
-		return errors.Join(feature.BackupKeys.Require(t.o.Map().Level()), backup.CheckPublicKey(value))
+		return backup.CheckPublicKey(value)
 	}
-	if _, err := config.Normalize(name, value); err != nil {
-		return err
-	}
-	return config.CheckStorable(name, value, t.o.Map().Level())
+	_, err := config.Normalize(name, value)
+	return err
 }
 
 // announce writes the notice of a promotion, if one is due.

@@ -58,13 +58,6 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err != nil {
 		return nil, err
 	}
-	m, err := system.Map(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := config.CheckStorable(req.GetName(), value, m.Level()); err != nil {
-		return nil, err
-	}
 	if turnsHistoryOff(req.GetName(), value) { // first, so that every map with the setting has the purge
 		if _, err := s.History.PurgeHistory(ctx, &adminv1.PurgeHistoryRequest{}); err != nil {
 			return nil, err
@@ -81,7 +74,8 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 		}
 		s.Controller.RecordEvent(context.WithoutCancel(ctx), system, &adminv1.Event{Kind: catalog.EventSetting, Detail: detail})
 	}
-	if m, err = system.AppliedMap(); err == nil {
+	m, err := system.AppliedMap()
+	if err == nil {
 		err = system.Publish(ctx)
 	}
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/control/layoutcost"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -23,9 +22,6 @@ const (
 
 // fitted returns the settings with the limits that auto means for this cluster.
 func (s Settings) fitted(m *shardmap.Map, status *adminv1.ClusterStatusResponse) Settings {
-	if !feature.OneShard.EnabledAt(m.Level()) { // a rollback would not undo a split
-		return s
-	}
 	var smallestDisk uint64
 	for _, n := range status.GetNodes() {
 		if cores := coresOf(n); cores > 0 && s.DefaultSplitLoad {
@@ -77,8 +73,7 @@ func (p *policy) splitsForLoad() map[shardmap.Arc]change {
 
 // prefersOneShard reports whether the cluster should return to its one shard although it has load.
 func (p *policy) prefersOneShard() bool {
-	return p.complete && feature.OneShard.EnabledAt(p.level) &&
-		layoutcost.PrefersOneShard(p.loads.requests.pooled(time.Now()), p.describeCluster(), p.merging)
+	return p.complete && layoutcost.PrefersOneShard(p.loads.requests.pooled(time.Now()), p.describeCluster(), p.merging)
 }
 
 func (p *policy) describeCluster() layoutcost.Cluster {

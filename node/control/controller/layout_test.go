@@ -117,17 +117,6 @@ func TestWhatAutoMeansForACluster(t *testing.T) {
 	}
 }
 
-func TestAutoKeepsItsLimitsDuringAnUpgrade(t *testing.T) {
-	o := observe(3, 1, 0)
-	o.spec.Level = shardmap.OldestLevel
-	o.cfg.SplitLoad, o.cfg.DefaultSplitLoad = 10_000, true
-	o.status.Nodes[0].Usage = &adminv1.NodeUsage{CpuLimit: 2}
-	_, m := o.controller(t)
-	if got := o.cfg.fitted(m, o.status).SplitLoad; got != 10_000 {
-		t.Errorf("shards are split above %d keys per second", got)
-	}
-}
-
 func TestLC4_ASplitAfterMergesThatStoppedShortIsARepeat(t *testing.T) {
 	for _, merged := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -152,7 +141,6 @@ func TestABusyClusterReturnsToOneShardOnlyForTransactions(t *testing.T) {
 	}{
 		"commits":               {func(*loaded) {}, 1},
 		"puts":                  {func(l *loaded) { l.width = 1 }, 0},
-		"during an upgrade":     {func(l *loaded) { l.spec.Level = shardmap.OldestLevel }, 0},
 		"formed with two":       {func(l *loaded) { l.intent.Formed = 2 }, 0},
 		"split by an operator":  {func(l *loaded) { l.intent.Added = 1 }, 0},
 		"near a split for size": {func(l *loaded) { l.cfg.SplitBytes = 8 << 30 }, 0},

@@ -47,7 +47,6 @@ type policy struct {
 	shards []placement.Sized // the data shards in slot order
 
 	complete bool // every slot has a shard
-	level    int  // the cluster version
 
 	// Splits count only the nodes that can take replicas now, and merges count all members. A node
 	// that restarts or drains therefore causes neither.
@@ -62,7 +61,7 @@ type policy struct {
 
 func newPolicy(cfg Settings, l *loads, intent catalog.ShardIntent, m *shardmap.Map, status *adminv1.ClusterStatusResponse, view placement.View) *policy {
 	p := &policy{
-		cfg: cfg, loads: l, intent: intent, view: view, members: len(m.Nodes()), complete: m.Complete(), level: m.Level(),
+		cfg: cfg, loads: l, intent: intent, view: view, members: len(m.Nodes()), complete: m.Complete(),
 		whole: make(map[shardmap.ShardID]bool), condition: make(map[shardmap.NodeID]placement.Condition),
 	}
 	for _, n := range view.Nodes {

@@ -7,7 +7,6 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/control/catalog"
 	"github.com/ringfort/ringfort/shardmap"
@@ -70,7 +69,7 @@ func (c *Controller) rebuild(ctx context.Context, system catalog.Catalog, req *a
 
 // mustKeep reports whether the replicas of a data shard differ, so that any of them may be the right one.
 func (c *Controller) mustKeep(status *adminv1.ClusterStatusResponse, shard shardmap.ShardID) bool {
-	return shard != shardmap.SystemShard && feature.SuspectQuarantine.EnabledAt(c.cluster.Map().Level()) &&
+	return shard != shardmap.SystemShard &&
 		slices.ContainsFunc(status.GetShards(), func(s *adminv1.ShardSummary) bool {
 			return s.GetRecord().GetShard() == uint64(shard) && s.GetDivergence() != nil
 		})

@@ -78,7 +78,7 @@ func (c *Controller) chooseTarget(ctx context.Context, req *adminv1.ReshardReque
 	n := int(req.GetShards())
 	if req.GetAutomatic() {
 		staying := slices.DeleteFunc(slices.Clone(m.Nodes()), func(node shardmap.Node) bool { return node.Draining })
-		n = formation.DefaultShards(len(staying), m.ReplicationFactor(), m.Level(), 0)
+		n = formation.DefaultShards(len(staying), m.ReplicationFactor(), 0)
 	}
 	target := &adminv1.ReshardTarget{
 		Shards: uint32(n), Automatic: req.GetAutomatic(), PreviousShards: uint32(len(shards)), Nodes: uint32(len(m.Nodes())),

@@ -5,16 +5,12 @@ import (
 	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // quarantineSuspects stops the replicas that a verification has found to differ from the majority, so that
 // they serve neither clients nor backups (L7).
 func (c *Controller) quarantineSuspects(ctx context.Context, m *shardmap.Map, status *adminv1.ClusterStatusResponse) {
-	if !feature.SuspectQuarantine.EnabledAt(m.Level()) {
-		return
-	}
 	for _, s := range status.GetShards() {
 		if s.GetDivergence() == nil {
 			continue

@@ -63,7 +63,7 @@ func (t tables) updated(now time.Time, m *shardmap.Map, status *adminv1.ClusterS
 		f := t[rec.Shard]
 		if r := leaderReplica(s); r.GetArcEpoch() == rec.ArcEpoch {
 			f.ephemeral, f.requests = r.GetEphemeralPercent(), r.GetRequestsPercent()
-			f.room = state.RulesAt(m.Level()).Room(rec.Arc)
+			f.room = state.NewestRules.Room(rec.Arc)
 			if f.arcEpoch != rec.ArcEpoch {
 				f.inherited, f.arcEpoch, f.firstSeen = f.requests, rec.ArcEpoch, now
 			}

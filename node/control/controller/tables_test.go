@@ -26,13 +26,9 @@ func TestFillingTablesSplitTheirShards(t *testing.T) {
 		change              func(*observed)
 		want                []shardmap.Slot
 	}{
-		"below half":      {shards: 1, ephemeral: 299, requests: 299},
-		"ephemeral keys":  {shards: 1, ephemeral: 300, want: []shardmap.Slot{ofKeys + 2}},
-		"request results": {shards: 1, requests: 300, want: []shardmap.Slot{ofWrites + 2}},
-		"during an upgrade": {
-			shards: 1, ephemeral: 50, want: []shardmap.Slot{ofKeys + 2},
-			change: func(o *observed) { o.spec.Level = shardmap.OneShardLevel - 1 },
-		},
+		"below half":          {shards: 1, ephemeral: 299, requests: 299},
+		"ephemeral keys":      {shards: 1, ephemeral: 300, want: []shardmap.Slot{ofKeys + 2}},
+		"request results":     {shards: 1, requests: 300, want: []shardmap.Slot{ofWrites + 2}},
 		"one hash tag":        {shards: 1, ephemeral: 600, requests: 600, oneSlot: true},
 		"--split-bytes 0":     {shards: 1, ephemeral: 600, change: func(o *observed) { o.cfg.SplitBytes = 0 }},
 		"four per node":       {shards: 12, ephemeral: 100},

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
 	"github.com/ringfort/ringfort/node/control/registry"
@@ -103,7 +102,7 @@ func (s *Survey) restoreMark(slots shardmap.Arc, source string) ([]registry.Entr
 	if source == "" {
 		return nil, nil
 	}
-	if err := feature.FencedRestores.Require(s.Map.Level()); err != nil {
+	if err := restoring.RequireMigrated(s.Map); err != nil {
 		return nil, err
 	}
 	mark := restoring.WithSlots(source, slots)

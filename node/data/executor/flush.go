@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -15,7 +14,7 @@ func (e *Executor) Flush(ctx context.Context, slots []shardmap.Arc) error {
 	if err := e.authorizeDeleteRange(ctx, client.All()); err != nil {
 		return err
 	}
-	return e.flush(ctx, state.DatabasesOf(database.From(ctx)), slots)
+	return e.opts.Local.Flush(ctx, state.DatabasesOf(database.From(ctx)), slots)
 }
 
 // FlushAll is one Flush of every database. The caller needs the permissions for database 0 and for each
@@ -40,27 +39,5 @@ func (e *Executor) FlushAll(ctx context.Context) error {
 			flushed |= state.DatabasesOf(db)
 		}
 	}
-	return e.flush(ctx, flushed, []shardmap.Arc{{To: shardmap.Slots}})
-}
-
-// flush deletes in batches until an upgrade is finished, as the nodes that are not upgraded yet do.
-func (e *Executor) flush(ctx context.Context, databases state.Databases, slots []shardmap.Arc) error {
-	if m := e.Map(); m == nil || feature.Flushes.EnabledAt(m.Level()) {
-		return e.opts.Local.Flush(ctx, databases, slots)
-	}
-	var total uint64
-	for db := range database.Count {
-		if !databases.Has(db) {
-			continue
-		}
-		deleted, err := e.deleteRange(database.With(ctx, db), client.All(), slots)
-		if err != nil && total > 0 { // X4
-			return partlyDeleted(err)
-		}
-		if err != nil {
-			return err
-		}
-		total += deleted
-	}
-	return nil
+	return e.opts.Local.Flush(ctx, flushed, []shardmap.Arc{{To: shardmap.Slots}})
 }

@@ -80,19 +80,6 @@ func (e *Executor) DeleteRange(ctx context.Context, keys client.Keys, slots []sh
 	if err := e.authorizeDeleteRange(ctx, keys); err != nil {
 		return 0, err
 	}
-	return e.deleteRange(ctx, keys, slots)
-}
-
-func (e *Executor) authorizeDeleteRange(ctx context.Context, keys client.Keys) error {
-	for _, verb := range []kvserver.Verb{kvserver.VerbScan, kvserver.VerbDelete, kvserver.VerbDeleteRange} {
-		if err := e.authorizeRange(ctx, verb, keys); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (e *Executor) deleteRange(ctx context.Context, keys client.Keys, slots []shardmap.Arc) (deleted uint64, err error) {
 	c, leave, err := e.enter(ctx, kvserver.VerbScan, keys)
 	if err != nil {
 		return 0, err
@@ -119,6 +106,15 @@ func (e *Executor) deleteRange(ctx context.Context, keys client.Keys, slots []sh
 			}
 		}
 	})
+}
+
+func (e *Executor) authorizeDeleteRange(ctx context.Context, keys client.Keys) error {
+	for _, verb := range []kvserver.Verb{kvserver.VerbScan, kvserver.VerbDelete, kvserver.VerbDeleteRange} {
+		if err := e.authorizeRange(ctx, verb, keys); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // enterSpareScan admits a further scan of a caller, if that leaves half of them to others.

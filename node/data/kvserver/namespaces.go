@@ -4,7 +4,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
 )
@@ -59,9 +58,6 @@ func (s *Server) checkKeyUse(u *keyUse) error {
 		return kverr.New(kverr.Invalid, "the key %.64q is not that of an etcd namespace; create one with kvctl namespace create", database.Key(u.key))
 	case !forNamespace || u.expires:
 		return kverr.New(kverr.Invalid, "the key is reserved for etcd namespace %s; change that through etcd's protocol or with kvctl namespace", name)
-	}
-	if m := s.opts.Shards.Map(); m != nil && !feature.Namespaces.EnabledAt(m.Level()) { // an older replica could not apply it
-		return feature.Namespaces.Refusal(kverr.Invalid)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
@@ -14,9 +13,6 @@ import (
 
 // checkFenced refuses an operation whose fence no shard would compare with its own (BK9).
 func (s *Server) checkFenced(op *kvv1.Operation) error {
-	if !feature.FencedRestores.EnabledAt(s.opts.Shards.Map().Level()) {
-		return feature.FencedRestores.Refusal(kverr.Invalid)
-	}
 	if isRead(op) || kvop.SpansSlots(op) {
 		return kverr.New(kverr.Invalid, "only a write to a single slot may have restore_fence")
 	}

@@ -102,7 +102,6 @@ func New(opts Options) (*Server, error) {
 	var err error
 	s.coordinator, err = txn.New(txn.Options{
 		Shards: stepRouter{s}, Locks: s.lockMonitor, Random: opts.Random, Failpoints: opts.Failpoints,
-		Level: func() int { return opts.Shards.Map().Level() },
 	})
 	if err != nil {
 		return nil, err

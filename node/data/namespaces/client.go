@@ -13,7 +13,6 @@ import (
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/auth/access"
@@ -133,11 +132,6 @@ func (n Namespace) finish(ctx context.Context) error {
 }
 
 func (n Namespace) execute(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
-	if m := n.client.executor.Map(); m != nil {
-		if err := feature.Namespaces.Require(m.Level()); err != nil {
-			return mvcc.Response{}, err
-		}
-	}
 	if create, is := r.(*mvcc.Create); is && !create.ForImport && n.mayBeLost() {
 		r = &mvcc.Create{Limits: create.Limits, AfterLoss: true}
 	}

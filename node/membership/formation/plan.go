@@ -9,7 +9,6 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/control/placement"
 	"github.com/ringfort/ringfort/shardmap"
@@ -80,7 +79,7 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 		EnforceAccess:     r.EnforceAccess,
 	}
 	if r.Shards == 0 {
-		plan.Shards = uint32(DefaultShards(len(live), r.ReplicationFactor, level, r.BackupBytes))
+		plan.Shards = uint32(DefaultShards(len(live), r.ReplicationFactor, r.BackupBytes))
 		plan.DefaultShards = true
 	}
 	for _, node := range live {
@@ -91,8 +90,8 @@ func newPlan(clusterID string, r Request, live []shardmap.Node, level int) *peer
 
 // DefaultShards returns the number of shards for a cluster whose operator has chosen none. bytes is the
 // size of the backup that it is formed from.
-func DefaultShards(nodes, factor, level int, bytes uint64) int {
-	if feature.OneShard.EnabledAt(level) && shardmap.SuitsOneShard(nodes, factor) && bytes <= seedShardBytes {
+func DefaultShards(nodes, factor int, bytes uint64) int {
+	if shardmap.SuitsOneShard(nodes, factor) && bytes <= seedShardBytes {
 		return 1
 	}
 	return int(min(max(uint64(shardmap.SeveralShards(nodes)), bytes/seedShardBytes), MaxShards))

@@ -8,6 +8,7 @@
 //  2. The store stamps its log database with OldestLevel before any replica starts. From then on, older
 //     releases refuse the data directory, and this node refuses their streams and joins.
 //  3. The leader of the system shard waits until the nodes that have not done so have no quorum of any shard.
+//     Below cluster version 9, it also waits until the operator has abandoned any unfinished restore.
 //  4. Below cluster version 4, it escapes the keys that begin with database.Marker.
 //  5. That leader writes OldestLevel into the system shard. Until a node's map has it, the node refuses
 //     operations on keys (package auth). Administrative calls stay open, because a repair may have to

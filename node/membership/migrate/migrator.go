@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/node/control/catalog"
 	"github.com/ringfort/ringfort/node/control/registry"
@@ -23,6 +24,9 @@ const (
 	retryPause   = time.Second      // follows a failed attempt
 	warnInterval = 10 * time.Second // separates the log lines about failed attempts
 )
+
+// firstWithFences is the first cluster version at which a restore keeps clients out.
+const firstWithFences = 9
 
 // Migrator raises the cluster version to OldestLevel. Every node runs one, and that of the system shard's
 // leader does the work.
@@ -72,6 +76,11 @@ func (m *Migrator) migrate(ctx context.Context, system catalog.Catalog) error {
 	statuses := m.Poll(ctx, current.Nodes())
 	if err := checkQuorums(current, statuses); err != nil {
 		return err
+	}
+	// Such a cluster has served clients during its restore. It would close now, and resuming would overwrite their writes.
+	if mark := current.Restoring(); mark != "" && current.Level() < firstWithFences {
+		return kverr.New(kverr.Conflict, "the restore of backup %s is unfinished: "+
+			"run kvctl backup abandon-restore --keep-keys, and then restore what is missing with --if-absent", mark)
 	}
 	if current.Level() < firstWithDatabases {
 		if err := m.escapeMarkedKeys(ctx, system, current, statuses); err != nil {

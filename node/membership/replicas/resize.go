@@ -61,7 +61,7 @@ func (s *Service) PrepareSplit(ctx context.Context, req *peerv1.PrepareSplitRequ
 	}
 	return &peerv1.PrepareSplitResponse{
 		Record: wire.RecordToProto(rec), Bytes: bytes, Middle: uint32(middle), Before: before,
-		LoadMiddle: uint32(g.LoadMiddle()), WriteMiddle: uint32(g.WriteMiddle()), EphemeralMiddle: uint32(g.EphemeralMiddle()),
+		WriteMiddle: uint32(g.WriteMiddle()), EphemeralMiddle: uint32(g.EphemeralMiddle()),
 	}, nil
 }
 

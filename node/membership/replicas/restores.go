@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/internal/fanout"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/restoring"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/state"
@@ -48,7 +47,7 @@ func mayOpen(g *group.Group, m *shardmap.Map) bool {
 
 // closedFromTheStart returns the switch with which a recreated shard begins. It closes nothing without a mark.
 func closedFromTheStart(m *shardmap.Map) state.RestoreSwitch {
-	if m.Restoring() == "" || !feature.FencedRestores.EnabledAt(m.Level()) {
+	if m.Restoring() == "" {
 		return state.RestoreSwitch{}
 	}
 	return state.RestoreSwitch{Epoch: m.Epoch(), Closed: []state.ClosedSlots{{Slots: restoring.Slots(m.Restoring())}}}

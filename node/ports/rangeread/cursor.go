@@ -79,7 +79,7 @@ func cutTime(text string) (token string, time uint64, err error) {
 }
 
 func notACursor(text string) error {
-	return kverr.New(kverr.Invalid, "cursor: %.64q is not the cursor of a page, or a release before 0.8.0 has issued it; "+
+	return kverr.New(kverr.Invalid, "cursor: %.64q is not the cursor of a page; "+
 		"pass the cursor of the previous page unchanged, or omit it to get the first page", text)
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clienthooks"
 	"github.com/ringfort/ringfort/internal/clientmem"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/node/limits/userlimit"
@@ -65,7 +64,7 @@ func ReadPage[T any](ctx context.Context, e *executor.Executor, s Scan, format F
 			next.first = p.Position
 		}
 	}
-	if next.consistent && feature.CursorTimes.EnabledAt(e.Map().Level()) { // an older node could not parse it
+	if next.consistent {
 		next.expiredBy = clienthooks.ExpiredBy(next.first)
 	}
 	if last != "" {

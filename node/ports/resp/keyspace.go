@@ -90,7 +90,6 @@ func slotsOf(keys client.Keys, arcs []shardmap.Arc) []shardmap.Arc {
 	return arcs
 }
 
-// matchingKeys uses key order, in which the nodes of release 0.8.0 can show one moment too.
 func (c *conn) matchingKeys(ctx context.Context, match glob.Pattern, log *rangeLog) (found []protocol.Value, _ error) {
 	keys := client.Prefix(match.Prefix())
 	if err := c.opts.Executor.AuthorizeScan(ctx, keys); err != nil { // also if the port has none of their slots

@@ -29,7 +29,7 @@ type answers map[shardmap.NodeID]*peerv1.HeadroomResponse
 // Headroom implements transport.SnapshotHost.
 func (h *Host) Headroom() *peerv1.HeadroomResponse {
 	pressure := h.engine.Budget().RepairPressure(h.opts.Strained())
-	answer := &peerv1.HeadroomResponse{Spare: 1 - pressure, Strained: pressure > 0}
+	answer := &peerv1.HeadroomResponse{Spare: 1 - pressure}
 	factor := h.opts.ReplicationFactor()
 	for _, g := range h.opts.Groups() {
 		if g.LacksCopy(factor) {

@@ -15,7 +15,7 @@ func TestSN12_ARepairYieldsToTheNodeWithTheLeastToSpare(t *testing.T) {
 	}{
 		"idle nodes":      {answers{"a": {Spare: 1}, "b": {Spare: 1}}, 0},
 		"some clients":    {answers{"a": {Spare: 1}, "b": {Spare: 0.25}}, 0.75},
-		"a node of 0.8.0": {answers{"a": {Spare: 1}, "b": {}}, 1},
+		"a strained node": {answers{"a": {Spare: 1}, "b": {}}, 1},
 	} {
 		if got := c.got.pressure(); got != c.want {
 			t.Errorf("%s: the pressure is %v, want %v", name, got, c.want)
@@ -39,7 +39,7 @@ func TestSN12_LateAnswersEndTheSpeedup(t *testing.T) {
 	}
 }
 
-func TestSN12_AStrainedNodeTellsSendersOfBothReleases(t *testing.T) {
+func TestSN12_AStrainedNodeHasNothingToSpare(t *testing.T) {
 	for _, strained := range []bool{false, true} {
 		grouptest.Run(t, func(t *testing.T, r *grouptest.Replica) {
 			h := New(r.Engine(), Options{Groups: r.Groups, ReplicationFactor: func() int { return 1 }, Strained: func() bool { return strained }})
@@ -47,18 +47,13 @@ func TestSN12_AStrainedNodeTellsSendersOfBothReleases(t *testing.T) {
 				h.Headroom()
 				time.Sleep(bulk.RepairWindow)
 			}
-			spare, alwaysStrained := 0.0, true
+			spare := 0.0
 			for range time.Second / bulk.RepairWindow { // half of that may be calm
-				answer := h.Headroom()
-				spare = max(spare, answer.Spare)
-				alwaysStrained = alwaysStrained && answer.Strained
+				spare = max(spare, h.Headroom().Spare)
 				time.Sleep(bulk.RepairWindow)
 			}
 			if (spare == 0) != strained {
 				t.Errorf("strained is %t, and it can spare %v", strained, spare)
-			}
-			if alwaysStrained != strained {
-				t.Errorf("strained is %t, but a sender of 0.8.0 is told %t", strained, alwaysStrained)
 			}
 		})
 	}

@@ -293,7 +293,7 @@ func TestEV1_NoReaderSeesAnExpiredKey(t *testing.T) {
 	})
 }
 
-// The client of 0.8.0 sends such a request, and would commit without having the key removed.
+// A generated client can send such a request, and would commit without having the key removed.
 func TestEV1_ACheckedScanWithoutATimeSeesAKeyUntilItIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Nodes: 1})

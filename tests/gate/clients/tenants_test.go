@@ -186,7 +186,7 @@ func TestRG5_RivalsTakeTurnsWhateverTheyReadFirst(t *testing.T) {
 func TestRG5_ATurnOutlastsNoFailedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.Start(t, nodetest.Options{Shards: 1})
-		req := &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{{From: []byte("d/"), To: []byte("d0")}}, Id: 1, Writes: [][]byte{[]byte("d/a")}, WritesKnown: true}
+		req := &kvv1.HoldRequest{Ranges: []*kvv1.KeyRange{{From: []byte("d/"), To: []byte("d0")}}, Id: 1, Writes: [][]byte{[]byte("d/a")}}
 		hold := func(node int) error {
 			conn := c.Conn(node % len(c.Servers))
 			t.Cleanup(func() { conn.Close() })

@@ -21,7 +21,6 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/database"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -259,21 +258,5 @@ func TestUL1_AUsersLimitsApplyOnTheEtcdPort(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		must(first.Range(t.Context(), keyK))
 		expectStatus(t, "a call after a large response", errorOfCall(first.Range(t.Context(), keyK)), rpctypes.ErrGRPCRequestTooManyRequests)
-	})
-}
-
-func TestUsersGetNamespacesOnlyAfterTheUpgrade(t *testing.T) {
-	older := func(int) int { return feature.Namespaces.Level - 1 }
-	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: older}, func(t *testing.T, c *nodetest.Cluster) {
-		for what, table := range map[string]*adminv1.AccessTable{
-			"a namespace":    {Users: []*adminv1.AccessUser{{Name: "tenant", Namespace: "own"}}},
-			"rules for etcd": {Roles: []*adminv1.AccessRole{accessRole("tenant", "", database.Namespaces)}},
-		} {
-			expectStatus(t, what, c.AskController(t.Context(), func(admin adminv1.AdminClient) error {
-				held := must(admin.GetAccess(t.Context(), &adminv1.GetAccessRequest{}))
-				return errorOfCall(admin.SetAccess(t.Context(), &adminv1.SetAccessRequest{Table: table, IfVersion: held.Version}))
-			}), kverr.Conflict)
-		}
-		newWeb(t, c).expect(400, `{"code":9,"message":"ringfort: cluster version 9 is required`, "POST /v3/kv/range", `{"key":"aw=="}`)
 	})
 }

@@ -67,16 +67,6 @@ func TestANamespaceAndItsKeyBelongToEachOther(t *testing.T) {
 	})
 }
 
-func TestAPatchOfANamespaceNeedsItsClusterVersion(t *testing.T) {
-	older := func(int) int { return shardmap.NamespacesLevel - 1 }
-	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: older}, func(t *testing.T, c *nodetest.Cluster) {
-		_, err := collectionclient.Run(t.Context(), storedKeysClient(t, c), storedDefault, (&collection.Patch{Type: collection.Namespace}).Command())
-		if err == nil || !strings.Contains(err.Error(), "cluster version 9") {
-			t.Error(err)
-		}
-	})
-}
-
 func TestOtherPortsNeitherCountNorFlushANamespace(t *testing.T) {
 	withRedis := func(_ int, c *config.Config) { c.RedisListen = c.Name + ".test:6379" }
 	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1, Configure: withRedis}, func(t *testing.T, c *nodetest.Cluster) {

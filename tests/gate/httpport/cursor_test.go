@@ -118,6 +118,6 @@ func TestRR1_ACursorWithoutAMarkIsRefused(t *testing.T) {
 	withNode(t, func(t *testing.T, a *caller) {
 		a.put("a", "v")
 		const afterA = "YQ"
-		a.do("GET", "/v1/kv?cursor="+afterA, "").wantAdvice(400, "invalid", "a release before 0.8.0")
+		a.do("GET", "/v1/kv?cursor="+afterA, "").wantAdvice(400, "invalid", "is not the cursor of a page")
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/testing/failpoint"
 	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -109,14 +108,6 @@ func TestIX1_AKeyThatReturnsAfterAFlushIsIndexed(t *testing.T) {
 		s.want("FLUSHDB", "OK")
 		time.Sleep(5 * time.Second) // the entries are swept
 		s.want("SET "+low+"old1 v", "OK", "KEYS *", fmt.Sprintf("[%q]", low+"old1"))
-	})
-}
-
-func TestAFlushWorksBeforeAnUpgradeIsFinished(t *testing.T) {
-	withCluster(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return feature.Flushes.Level - 1 }}, func(t *testing.T, c *cluster) {
-		s := c.connect(plainPort, 0)
-		s.want("SET k v", "OK", "SELECT 3", "OK", "SET k v", "OK", "FLUSHDB", "OK", "DBSIZE", "0")
-		s.want("SET k v", "OK", "SELECT 0", "OK", "DBSIZE", "1", "FLUSHALL ASYNC", "OK", "DBSIZE", "0", "SELECT 3", "OK", "DBSIZE", "0")
 	})
 }
 

@@ -41,7 +41,7 @@ func startTooOld(t *testing.T, flags ...string) olderCluster {
 	return c
 }
 
-// startUnfinished runs the last release on the recording of an unfinished upgrade.
+// startUnfinished runs the last release on a recording that it migrates, which leaves its upgrade unfinished.
 func startUnfinished(t *testing.T) olderCluster {
 	c := olderCluster{harness.At(t, unpacked(t, "testdata/"+unfinished+".tar.gz")), harness.LastRelease().Build(t, "./cmd/kvctl")}
 	c.mustRelease("local", "up", "--dir", c.Dir())

@@ -2,17 +2,15 @@ package released
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/ringfort/ringfort/cluster/local"
 	"github.com/ringfort/ringfort/tests/harness"
 )
 
 // hasVersion8 reports whether a path in testdata is from a release with storage quotas.
-func hasVersion8(path string) bool { return !regexp.MustCompile(`\blevel[1-7]\b`).MatchString(path) }
+func hasVersion8(path string) bool { return versionOf(path) >= 8 }
 
 func checkQuotas(t *testing.T, c harness.Operator) {
 	type quota struct {
@@ -42,30 +40,23 @@ func awaitReshard(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-func TestAnUnfinishedRestoreCanBeAbandoned(t *testing.T) {
-	marks, err := filepath.Glob(filepath.Join("testdata", "*", "restores", "*.mark"))
-	if err != nil || len(marks) == 0 {
-		t.Fatalf("no unfinished restores: %v", err)
-	}
-	for _, mark := range marks {
-		name := strings.TrimSuffix(mark, ".mark")
-		t.Run(strings.TrimPrefix(filepath.ToSlash(name), "testdata/"), func(t *testing.T) {
-			c := harness.New(t, unpacked(t, name+".tar.gz"), local.Config{})
-			backup := strings.TrimSpace(readFile(t, mark))
-			c.Kvctl("cluster", "status").Wants(t, "the restore of backup "+regexp.QuoteMeta(backup)+" is incomplete")
-
-			if refusal := c.Must(4, "cluster", "upgrade", "finish").Stderr; !strings.Contains(refusal, "abandon-restore --keep-keys") {
-				t.Errorf("the refusal does not say what to do: %s", refusal)
-			}
-			c.Must(4, "backup", "abandon-restore", "--delete-keys")
-			c.Must(0, "backup", "abandon-restore", "--keep-keys")
-			c.Must(0, "cluster", "upgrade", "finish")
-			got, want := c.Must(0, "scan", "-o", "ndjson").Stdout, readFile(t, name+".ndjson")
-			if got != want {
-				t.Errorf("the keys have changed. Then:\n%.4000s\nnow:\n%.4000s", want, got)
-			}
+// These releases served clients during a restore, so resuming it could overwrite their writes.
+func TestTheMigrationWaitsUntilAnUnfencedRestoreIsAbandoned(t *testing.T) {
+	eachRestore(t, false, func(t *testing.T, c *harness.Cluster, name string) {
+		const conflict = 4
+		backup := strings.TrimSpace(readFile(t, name+".mark"))
+		harness.Eventually(t, "the node says what the migration waits for", stepTimeout, func() bool {
+			return strings.Contains(readFile(t, c.LogPath("n1")), backup+" is unfinished: run kvctl backup abandon-restore --keep-keys")
 		})
-	}
+		c.Must(conflict, "backup", "restore", "--from", unpacked(t, filepath.Join(filepath.Dir(name), "location.tar.gz")))
+		c.Must(conflict, "backup", "abandon-restore", "--delete-keys")
+		c.Must(0, "backup", "abandon-restore", "--keep-keys")
+		got, want := c.Must(0, "scan", "-o", "ndjson", "--timeout", stepTimeout.String()).Stdout, readFile(t, name+".ndjson")
+		if got != want {
+			t.Errorf("the keys have changed. Then:\n%.4000s\nnow:\n%.4000s", want, got)
+		}
+		c.Must(0, "cluster", "upgrade", "finish")
+	})
 }
 
 func TestAPrimaryKeepsItsLease(t *testing.T) {

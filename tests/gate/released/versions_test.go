@@ -55,7 +55,7 @@ func TestNodesServeFromTheClusterVersionOfTheLastRelease(t *testing.T) {
 func TestNoFeatureHasAGateThatIsAlwaysOpen(t *testing.T) {
 	for level := range shardmap.OldestLevel + 1 {
 		for _, f := range feature.AddedAt(level) {
-			t.Errorf("every cluster has cluster version %d: delete the row %q of internal/feature, with its gates and its constant", level, f.Name)
+			t.Errorf("every cluster has cluster version %d: delete the row %q of internal/feature, with its gates", level, f.Name)
 		}
 	}
 }

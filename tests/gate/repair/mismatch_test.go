@@ -20,17 +20,36 @@ import (
 
 // startWithMismatch returns a cluster that has found n3's replica of shard 3 to differ.
 func startWithMismatch(t *testing.T) *nodetest.Cluster {
-	return startWithMismatchAt(t, shardmap.NewestLevel)
+	c := startVerifying(t)
+	causeMismatch(t, c)
+	return c
 }
 
-// withoutQuarantines is the last cluster version at which a replica that differs keeps running.
-const withoutQuarantines = shardmap.SuspectQuarantineLevel - 1
+// startWithRunningMismatch is like startWithMismatch, but n3's replica is not quarantined.
+func startWithRunningMismatch(t *testing.T) *nodetest.Cluster {
+	c := startVerifying(t)
+	cordonN1(t, c, time.Minute)
+	causeMismatch(t, c)
+	return c
+}
 
-func startWithMismatchAt(t *testing.T, version int) *nodetest.Cluster {
-	level := func(int) int { return version }
-	c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 2, NewestLevel: level, Configure: func(_ int, c *config.Config) {
+// cordonN1 keeps a replica that differs running, because the quorum may need it at any time.
+func cordonN1(t *testing.T, c *nodetest.Cluster, length time.Duration) {
+	conn := c.Conn(c.Leader(shardmap.SystemShard).Index)
+	defer conn.Close()
+	request := &adminv1.CordonNodeRequest{Node: string(c.Servers[0].Node().Self().ID), DurationUs: uint64(length.Microseconds())}
+	if _, err := adminv1.NewMaintenanceClient(conn).CordonNode(t.Context(), request); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func startVerifying(t *testing.T) *nodetest.Cluster {
+	return nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 2, Configure: func(_ int, c *config.Config) {
 		c.VerifyInterval, c.RepairAfter = 10*time.Second, 20*time.Second
 	}})
+}
+
+func causeMismatch(t *testing.T, c *nodetest.Cluster) {
 	damaged, key, value := c.Servers[2], []byte(c.KeyOf(3)), state.Value{Version: 1, Data: []byte("x")}
 	nodetest.StopNodes(t, damaged)
 	if err := damaged.EditState(func(db *pebble.DB) error {
@@ -41,12 +60,11 @@ func startWithMismatchAt(t *testing.T, version int) *nodetest.Cluster {
 	nodetest.StartNodes(t, damaged)
 	time.Sleep(25 * time.Second)
 	wantEvent(t, c, "inconsistent", 3)
-	return c
 }
 
 func TestRC7_ARebuildKeepsAReplicaThatDiffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startWithMismatchAt(t, withoutQuarantines)
+		c := startWithRunningMismatch(t)
 		differing := c.Servers[2]
 		old := nodetest.ReplicaID(t, differing, 3)
 		if err := c.Rebuild(t, 3, differing, old); err != nil {
@@ -102,7 +120,7 @@ func TestChangesThatWouldHideAMismatchAreRefused(t *testing.T) {
 // deleting the last intact one.
 func TestRepairDoesNotCopyFromALeaderThatDiffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startWithMismatchAt(t, withoutQuarantines)
+		c := startWithRunningMismatch(t)
 		damaged := c.Servers[2]
 		c.JoinNode(t, damaged)
 		c.LeadBy(t, 3, damaged)

@@ -145,11 +145,11 @@ func TestL7_MovingADivergedReplicaKeepsItsData(t *testing.T) {
 
 func TestBackgroundVerificationReportsAMismatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		level := func(int) int { return withoutQuarantines } // so that the replica can become the leader
-		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, NewestLevel: level, Configure: func(i int, c *config.Config) {
+		c := nodetest.Start(t, nodetest.Options{Logger: nodetest.Logger(), Shards: 1, Configure: func(i int, c *config.Config) {
 			nodetest.WithAdmin(i, c)
 			c.VerifyInterval = 20 * time.Second
 		}})
+		cordonN1(t, c, 90*time.Second) // so that the replica can become the leader
 		damaged, key := c.Servers[2], []byte("planted")
 		nodetest.StopNodes(t, damaged)
 		if err := damaged.EditState(func(db *pebble.DB) error {
@@ -160,15 +160,15 @@ func TestBackgroundVerificationReportsAMismatch(t *testing.T) {
 		nodetest.StartNodes(t, damaged)
 		time.Sleep(time.Minute)
 		wantEvent(t, c, "inconsistent", 2)
-		next := c.Servers[(c.Leader(shardmap.SystemShard).Index+1)%3]
-		c.LeadBy(t, shardmap.SystemShard, next) // the result survives a failover
+		next := c.Servers[3-c.Leader(shardmap.SystemShard).Index] // n2 or n3
+		c.LeadBy(t, shardmap.SystemShard, next)                   // the result survives a failover
 		wantHealthy(t, c, false)
 		if series, _ := c.Scrape(t, next.Index); series["ringfort_verify_shards_inconsistent"] != 1 || series["ringfort_verify_oldest_age_seconds"] <= 0 {
 			t.Errorf("metrics: %v inconsistent, age %v", series["ringfort_verify_shards_inconsistent"], series["ringfort_verify_oldest_age_seconds"])
 		}
 
 		c.LeadBy(t, 2, damaged)
-		if err := c.Rebuild(t, 2, c.Servers[0], nodetest.ReplicaID(t, c.Servers[0], 2)); !errors.Is(err, kverr.Conflict) {
+		if err := c.Rebuild(t, 2, c.Servers[1], nodetest.ReplicaID(t, c.Servers[1], 2)); !errors.Is(err, kverr.Conflict) {
 			t.Errorf("rebuilding from a leader that differs from the majority: %v", err)
 		}
 		if err := c.Rebuild(t, 2, damaged, nodetest.ReplicaID(t, damaged, 2)); err != nil {

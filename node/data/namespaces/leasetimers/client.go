@@ -6,7 +6,6 @@ import (
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/data/leadersearch"
@@ -66,9 +65,6 @@ func (c *Client) askLeader(ctx context.Context, slot shardmap.Slot, req *peerv1.
 	m := c.Local.o.Map()
 	if m == nil {
 		return nil, kverr.New(kverr.NotInitialized, "this node has not joined a cluster; use another node")
-	}
-	if err := feature.Namespaces.Require(m.Level()); err != nil {
-		return nil, err
 	}
 	search := leadersearch.Request{Shard: leadersearch.OwnerOf(slot, c.Local.o.Map), Resend: true, RetryFor: leadersearch.UntilCanceled}
 	err = c.Leaders.Call(ctx, search, func(ctx context.Context, node shardmap.NodeID) (err error) {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/shardmap"
@@ -77,15 +76,14 @@ func (ts *Timers) Run(ctx context.Context) {
 
 // check follows the leaderships, and returns the shards that need a worker.
 func (ts *Timers) check() (needy []*shard) {
-	m := ts.o.Map()
-	enabled := m != nil && feature.Namespaces.EnabledAt(m.Level())
+	joined := ts.o.Map() != nil
 	groups := ts.o.Groups()
-	refuses := enabled && ts.o.NotPrimary() != nil
+	refuses := joined && ts.o.NotPrimary() != nil
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.checked = ts.now()
 	for _, g := range groups {
-		if enabled && g.Shard() != shardmap.SystemShard {
+		if joined && g.Shard() != shardmap.SystemShard {
 			ts.shardOf(g)
 		}
 	}

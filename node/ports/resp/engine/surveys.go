@@ -60,7 +60,7 @@ func (g *group) holdRanges(view *command.View) bool {
 	g.release() // the hold would wait for the writes that wait for the reservation
 	req := &kvv1.HoldRequest{Ranges: rangesToHold(view), Writes: view.Written(keyrange.MaxHoldWrites)}
 	if _, onlyReads := view.Queries(); view.Writes() || !onlyReads {
-		req.Id, req.WritesKnown = cmp.Or(g.env.Random(), 1), true
+		req.Id = cmp.Or(g.env.Random(), 1)
 		req.DelaysExpiration = slices.ContainsFunc(view.Surveyed(), func(r *kvv1.KeyRange) bool { return len(r.FirstExpirations) > 0 })
 	}
 	g.hold.id = req.Id

@@ -146,8 +146,8 @@ func userSetCommand(env *cmdenv.Env) *cobra.Command {
 --roles is required for a new user. The user has the combined permissions of these roles, and
 loses any role that is not listed.
 
---namespace selects the namespace that the user reaches on the etcd port. It requires cluster
-version 9. A change ends the user's open etcd streams.
+--namespace selects the namespace that the user reaches on the etcd port. A change ends the user's
+open etcd streams.
 
 The --max flags limit what the user takes of each node, on all ports together. They apply at once,
 and a lower --max-connections closes the user's newest connections.
@@ -265,7 +265,7 @@ func userDeleteCommand(env *cmdenv.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a user, and revoke its tokens and certificates",
 		Long: `Delete a user, and revoke its tokens and the certificates that were issued for it so far. A later
-user of that name needs a new certificate. Revoking certificates requires cluster version 9.
+user of that name needs a new certificate.
 
 Exit code 5 means that the change is saved but some nodes have not confirmed it; see kvctl user
 disable --help.`,

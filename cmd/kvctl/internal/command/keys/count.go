@@ -58,7 +58,7 @@ The keys are not transferred to kvctl, but the nodes examine every key that they
 				var report client.ScanReport
 				var total size
 				if opts = append(opts, client.WithReport(&report)); f.bytes {
-					err = measure(cmd.Context(), scannerOf(env, c, f.Strict()), keys, "", "", opts, func(_ string, s size) { total.add(s) })
+					err = measure(cmd.Context(), c, keys, "", "", opts, func(_ string, s size) { total.add(s) })
 				} else {
 					total.keys, err = c.Count(cmd.Context(), keys, opts...)
 				}

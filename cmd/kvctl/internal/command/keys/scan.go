@@ -134,8 +134,7 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 	}
 	out.formulas = f.formulas
 	err = f.snapshot.withReader(ctx, env, func(c rangeReader) error {
-		from := scannerOf(env, c, f.Strict() || f.position.given())
-		for item, err := range keyspace.ScanItems(ctx, env.Out, from, keys, f.partial, append(opts, client.AnyType())...) {
+		for item, err := range keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(opts, client.AnyType())...) {
 			if err == nil {
 				found, err = true, out.item(item)
 			}
@@ -147,14 +146,6 @@ func scan(ctx context.Context, env *cmdenv.Env, f scanFlags, keys client.Keys, o
 	})
 	noteCSV(env.Out, out)
 	return found, keyspace.SuggestRestart(err)
-}
-
-// scannerOf lets a scan of the current data fall back for older nodes, unless it is strict.
-func scannerOf(env *cmdenv.Env, from rangeReader, strict bool) keyspace.Scanner {
-	if c, current := from.(*client.Client); current && !strict {
-		return keyspace.WithOlderNodes(env.Out, c, c)
-	}
-	return from
 }
 
 // noteCSV warns about cells that other programs would misread.

@@ -96,9 +96,6 @@ func lsWithSizes(cmd *cobra.Command, env *cmdenv.Env, f scanFlags, prefix, separ
 	err = env.WithStream(ctx, func(c *client.Client) error {
 		read := func(from rangeReader) error {
 			l.sizes = from
-			if !f.Strict() {
-				l.sizes = keyspace.WithOlderNodes(env.Out, from, c)
-			}
 			return l.print(ctx, from.List(ctx, prefix, separator, opts...))
 		}
 		if how.IsPiecewise() {

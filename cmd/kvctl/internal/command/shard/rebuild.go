@@ -14,7 +14,6 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
-	"github.com/ringfort/ringfort/internal/feature"
 )
 
 func rebuildReplicaCommand(env *cmdenv.Env) *cobra.Command {
@@ -65,17 +64,13 @@ func rebuildReplica(env *cmdenv.Env, cmd *cobra.Command, shard uint64, named str
 		return err
 	}
 	old, differs := replicaOn(status, shard, node.ID)
-	errMayHoldWrites := fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())
 	switch {
 	case old == 0:
 		return &exit.Error{Code: exit.NotFound, Hint: "kvctl cluster shards lists the replicas",
 			Err: fmt.Errorf("%s has no replica of shard %d", node.Label(), shard)}
-	case differs && !yes && !feature.SuspectQuarantine.EnabledAt(int(status.GetLevel())):
-		return &exit.Error{Code: exit.Conflict, Hint: "an older node deletes it, so save its data as docs/operate/divergence.md describes, then run the command again with --yes",
-			Err: errMayHoldWrites}
 	case differs && !yes:
 		return &exit.Error{Code: exit.Conflict, Hint: "read docs/operate/divergence.md, then run the command again with --yes, which sets the replica aside",
-			Err: errMayHoldWrites}
+			Err: fmt.Errorf("the replica of shard %d on %s may hold writes that no other replica has", shard, node.Label())}
 	}
 	req := &adminv1.RebuildReplicaRequest{Shard: shard, Node: node.ID, Replica: old}
 	resp, err := admin.Call(ctx, env.Cluster.Guard(clusterops.LeaderWhileMoving(env, cmd), premise), admin.Conn.RebuildReplica, req)

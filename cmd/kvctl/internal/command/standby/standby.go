@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -199,9 +198,6 @@ It needs the grant permission.`,
 func promote(ctx context.Context, env *cmdenv.Env, req *adminv1.PromoteRequest, lossless bool) (*health.Standby, error) {
 	switch {
 	case !lossless:
-		if err := refuseOlderNodes(ctx, env, req); err != nil {
-			return nil, err
-		}
 		return change(ctx, env, admin.Conn.Promote, req)
 	case req.PrimaryIsStopped:
 		return nil, exit.Usagef("", "--lossless cannot be combined with --primary-is-stopped")
@@ -209,27 +205,6 @@ func promote(ctx context.Context, env *cmdenv.Env, req *adminv1.PromoteRequest, 
 		return nil, exit.Usagef("", "--lossless cannot be combined with --force, --allow-inconsistent or --rehearsal")
 	}
 	return change(ctx, env, admin.Conn.PromoteLossless, new(adminv1.PromoteLosslessRequest))
-}
-
-// refuseOlderNodes covers a rolling upgrade. Nodes of 0.8.0 wait for a lease, but otherwise take silence
-// for the loss of the primary.
-func refuseOlderNodes(ctx context.Context, env *cmdenv.Env, req *adminv1.PromoteRequest) error {
-	if req.GetRehearsal() || req.GetPrimaryIsStopped() {
-		return nil
-	}
-	leader := env.SystemLeader(env.TimeoutOr(changeTimeout))
-	cluster, err := admin.Call(ctx, leader, admin.Conn.ClusterStatus, new(adminv1.ClusterStatusRequest))
-	if err != nil {
-		return err
-	}
-	const lastUnchecked = 8 // the highest cluster version that those nodes know
-	isOlder := func(n *adminv1.NodeSummary) bool { return n.GetReachable() && n.GetNewestLevel() <= lastUnchecked }
-	if !slices.ContainsFunc(cluster.GetNodes(), isOlder) || admin.Diagnose(cluster).Role().Lease > 0 {
-		return nil
-	}
-	return &exit.Error{Code: exit.Conflict,
-		Err:  errors.New("the standby was not promoted, because its nodes of an earlier release cannot tell whether the primary has stopped"),
-		Hint: "stop all nodes of the primary and pass --primary-is-stopped, or demote it and pass --lossless"}
 }
 
 // unanswered reports whether kvctl has stopped waiting for a request that the cluster may have accepted.

@@ -3,6 +3,6 @@
 //
 // # Invariants
 //
-//   - BK5: an export succeeds only with all selected keys of one moment, unless it is piecewise or warns of
-//     older nodes. Its cut, if it takes one, excludes no backup, and is released when disk space is low.
+//   - BK5: an export succeeds only with all selected keys of one moment, unless it is piecewise. Its cut, if it
+//     takes one, excludes no backup, and is released when disk space is low.
 package transfer

@@ -164,8 +164,7 @@ type exporter struct {
 // pauses all commits, exists once at a time, and does not outlast the restart of a node.
 func (x *exporter) read(ctx context.Context, args []string, keys client.Keys, how keyspace.ReadOptions) error {
 	err := x.scan(ctx, keys, how.Scan(), how.IsPiecewise())
-	tooOld := keyspace.NeedsNewerNodes(err)
-	refused := tooOld || errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrWrongCluster)
+	refused := errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrWrongCluster)
 	if !refused || x.hasBegun() || how.IsPiecewise() || x.flags.partial {
 		return x.explain(err)
 	}
@@ -173,9 +172,6 @@ func (x *exporter) read(ctx context.Context, args []string, keys client.Keys, ho
 	switch {
 	case cutErr == nil || x.hasBegun():
 		return cutErr
-	case tooOld && !x.flags.Strict():
-		keyspace.WarnOfOlderNodes(x.env.Out)
-		return x.explain(x.scan(ctx, keys, append(how.Scan(), client.Piecewise()), true))
 	case errors.Is(cutErr, kverr.Denied) && !x.flags.allowReplaced:
 		return x.explain(err)
 	}

@@ -2,21 +2,16 @@ package backups
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
-	"github.com/ringfort/ringfort/internal/kverr"
 )
 
 // ClusterKeys returns the public keys that encrypt the cluster's backups, or "" if it has none.
 func ClusterKeys(ctx context.Context, from admin.Route) (string, error) {
 	answer, err := admin.Call(ctx, from, admin.Conn.GetBackupKeys, &adminv1.GetBackupKeysRequest{})
-	if errors.Is(err, kverr.Format) { // release 0.8.0
-		return "", nil
-	}
 	return answer.GetToKey(), err
 }
 

@@ -30,7 +30,7 @@ func (f *ReadFlags) Register(cmd *cobra.Command) {
 	flags.BoolVar(&f.follower, "from-follower", false, "read from a follower, at the same consistency level")
 	flags.BoolVar(&f.nearest, "nearest", false, "read from the replica with the lowest latency, at the same consistency level")
 	flags.BoolVar(&f.piecewise, "piecewise", false, PiecewiseUsage)
-	flags.BoolVar(&f.consistent, "consistent", false, "state the default, and refuse to show less than one moment")
+	flags.BoolVar(&f.consistent, "consistent", false, "state the default, and refuse flags that show less than one moment")
 	flags.Lookup("consistent").Hidden = true
 	cmdline.Complete(cmd, "level", levels)
 }
@@ -113,9 +113,6 @@ func (f *ReadFlags) Options(cmd *cobra.Command) (o ReadOptions, err error) {
 func (f *ReadFlags) NeedsLeaders() bool {
 	return *f == ReadFlags{piecewise: f.piecewise, consistent: f.consistent}
 }
-
-// Strict reports whether the user has ruled out the piecewise scans of [WithOlderNodes].
-func (f *ReadFlags) Strict() bool { return f.consistent }
 
 // levels are the names that --level takes.
 var levels = []string{"linearizable", "session", "bounded", "any"}

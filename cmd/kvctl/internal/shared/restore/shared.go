@@ -22,9 +22,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
-	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
 	"github.com/ringfort/ringfort/internal/clock"
-	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/restoring"
 	"github.com/ringfort/ringfort/internal/seedmark"
 	"github.com/ringfort/ringfort/shardmap"
@@ -32,8 +30,6 @@ import (
 
 // beginAttempts bounds how often a plan is proposed again because the cluster got a mark without one.
 const beginAttempts = 3
-
-var errRestoreLevel = &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("nothing was changed: %s", feature.FencedRestores.Requirement())}
 
 func sharedLeader(env *cmdenv.Env) sharedrestore.Leader {
 	timeout := env.TimeoutOr(cmdenv.FailoverTimeout)
@@ -78,9 +74,6 @@ func restoreInSteps(ctx context.Context, env *cmdenv.Env, f Flags, propose func(
 
 // currentRestore asks the system shard's leader, because another node may not have heard that a restore has ended.
 func currentRestore(ctx context.Context, env *cmdenv.Env) (*adminv1.GetSharedRestoreResponse, error) {
-	if err := clusterops.RequireFeature(ctx, env.Cluster, feature.FencedRestores, errRestoreLevel); err != nil {
-		return nil, err
-	}
 	return sharedLeader(env).Get(ctx)
 }
 

@@ -83,12 +83,13 @@ func TestBS10_FollowNoticesWritesThatTheClusterHasLost(t *testing.T) {
 
 func TestBS5_FollowKeepsEncryptingInAnEmptiedDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return 8 }}) // it cannot keep the keys
+		s := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1})
 		dir := filepath.Join(t.TempDir(), "backups")
 		//lint:ignore SA1019 Users have X25519 keys, which must keep working.
 		key, err := agekeys.GenerateX25519Identity()
 		s.must(nil, err)
 		s.kvctl("backup", "create", "--to", dir, "--to-key", key.Recipient().String())
+		s.kvctl("backup", "create", "--to", t.TempDir(), "--no-encryption") // the cluster forgets the key
 		s.follow(exit.OK, dir)()
 		s.must(nil, os.RemoveAll(dir))
 		if said := s.follow(exit.Usage, dir)(); !strings.Contains(said, "--no-encryption") {

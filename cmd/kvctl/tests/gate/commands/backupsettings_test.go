@@ -131,7 +131,7 @@ func TestAClusterKeepsItsBackupKeysUntilTheyAreDropped(t *testing.T) {
 	})
 }
 
-// The original cluster has its key only in the environment, and is too old to store it.
+// The original cluster has its key only in the environment.
 func TestARestoredClusterInheritsTheBackupKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		to := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, Backups: inDirectories})
@@ -139,7 +139,7 @@ func TestARestoredClusterInheritsTheBackupKeys(t *testing.T) {
 		private, key := to.newBackupKey()
 		keyFile := filepath.Join(t.TempDir(), "key")
 		to.must(nil, os.WriteFile(keyFile, fmt.Append(nil, private[0]), 0o600))
-		from := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, NewestLevel: func(int) int { return 8 }, Backups: func(i int) backupjob.Environment {
+		from := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, Backups: func(i int) backupjob.Environment {
 			return backupjob.Environment{Open: inDirectories(i).Open, ToKey: key}
 		}})
 		from.kvctl("put", "secret", "value")

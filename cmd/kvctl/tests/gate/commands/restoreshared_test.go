@@ -14,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
@@ -114,8 +113,6 @@ func TestBK8_AProcessThatDiffersIsRefused(t *testing.T) {
 		stop()
 		target.wantStderr(exit.Usage, "--parts is for full restores", restoreArgs(dir, "--parts 2 --prefix k")...)
 		target.wantStderr(exit.Usage, "from 1 to 64", restoreArgs(dir, "--parts 65")...)
-		older := siteOf(t, nodetest.Options{Nodes: 1, NewestLevel: func(int) int { return shardmap.FencedRestoreLevel - 1 }})
-		older.wantStderr(exit.Conflict, "upgrade finish", restoreArgs(dir, "--parts 2")...)
 
 		_, kill := target.start(exit.Interrupted, restoreArgs(dir, "--at latest --parts 2 --rate 10")...)
 		time.Sleep(3 * time.Second)
@@ -128,17 +125,8 @@ func TestBK8_AProcessThatDiffersIsRefused(t *testing.T) {
 		target.wantStderr(exit.Conflict, "a backup that is not in", restoreArgs(other, "--at latest --parts 2")...)
 		target.wantStderr(exit.Conflict, "other recorded changes", restoreArgs(stale, "--at latest --parts 2")...)
 
-		// This is how an older kvctl begins, completes and abandons a restore.
 		var status struct{ Restoring string }
 		target.must(nil, json.Unmarshal([]byte(target.kvctl("cluster", "status", "-o", "json")), &status))
-		for _, done := range []bool{false, true} {
-			_, err := target.cluster.Client(t, 0).MarkRestore(t.Context(), &adminv1.MarkRestoreRequest{Backup: status.Restoring, Done: done})
-			target.wantIn(fmt.Sprint(err), "use the kvctl of release 0.9.0")
-		}
-		conn := target.cluster.Conn(0)
-		defer conn.Close()
-		_, err := adminv1.NewSharedRestoresClient(conn).BeginSharedRestore(t.Context(), &adminv1.BeginSharedRestoreRequest{Mark: status.Restoring})
-		target.wantIn(fmt.Sprint(err), "use the kvctl of release 0.9.0")
 		kill()
 		id, _, _ := strings.Cut(status.Restoring, "@")
 		target.kvctl(restoreArgs(dir, "--at latest --parts 2 --id "+id)...)
