@@ -96,9 +96,12 @@ func (n Node) leavingHint() string {
 
 // blocked reports whether an unreachable node has gone on gossiping for longer than a dead one seems to.
 func (s *Report) blocked(n Node) bool {
-	const gossipNotices = 10 // seconds
 	if !n.Alive || linkAdvice(n.reason, "", "") != "" {
 		return false
+	}
+	gossipNotices := 10.0 // seconds
+	if n.refused {
+		gossipNotices = 60 // a process that has ended is far more likely than a firewall that rejects
 	}
 	lasts := func(l BrokenLink) bool { return l.NodeID == n.ID && l.Down >= gossipNotices }
 	return slices.ContainsFunc(s.Nodes, func(peer Node) bool { return slices.ContainsFunc(peer.Broken, lasts) })
