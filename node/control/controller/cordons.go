@@ -103,7 +103,7 @@ func checkCordon(m *shardmap.Map, id shardmap.NodeID) error {
 		own, holds := rec.On(id)
 		if holds && own.Role == shardmap.Voter && len(others) > 0 && len(voters)-len(others)-1 <= len(voters)/2 {
 			return kverr.New(kverr.Conflict, "shard %d would have no quorum without this node and those that are already cordoned (%s): "+
-				"finish their maintenance and run kvctl node uncordon first, or use --force", rec.Shard, strings.Join(others, ", "))
+				"finish their maintenance and run kvctl node uncordon first, or override this with kvctl node cordon --force", rec.Shard, strings.Join(others, ", "))
 		}
 	}
 	return nil
