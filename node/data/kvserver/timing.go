@@ -104,10 +104,15 @@ func commandName(op Op, value []byte) string {
 	if op != OpCollection && op != OpGet {
 		return ""
 	}
-	if spec := collection.SpecOf(value); spec != nil {
+	switch spec := collection.SpecOf(value); {
+	case spec == nil:
+		return ""
+	case spec.Type != collection.Namespace:
 		return spec.Name
+	case spec.Writes(): // no etcd user knows the names of these commands
+		return "etcd-write"
 	}
-	return ""
+	return "etcd-read"
 }
 
 func firstError(answers []kvv1.Answer) kverr.Kind {
