@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,17 +20,30 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// parallelReads bounds the states that one listing reads at a time.
-const parallelReads = 32
+const (
+	// parallelReads bounds the states that one listing reads at a time.
+	parallelReads = 32
+	// parallelScans leaves half of the node's scans to others.
+	parallelScans = 8
+)
 
-// ListNamespaces implements adminv1.NamespacesServer.
+// ListNamespaces implements adminv1.NamespacesServer. Each step takes only a part of the caller's time, so
+// that a shard without a quorum cannot hide the namespaces of the others.
 func (s *Service) ListNamespaces(ctx context.Context, _ *adminv1.ListNamespacesRequest) (*adminv1.ListNamespacesResponse, error) {
 	ctx = executor.Identified(ctx)
 	var incomplete atomic.Bool
-	names, err := s.names(ctx, func(shardmap.Arc, error) { incomplete.Store(true) })
-	if err != nil {
+	scanning, cancel := withPartOfTime(ctx, 0.4)
+	defer cancel()
+	skip := client.SkipUnavailable(func(shardmap.Arc, error) { incomplete.Store(true) })
+	names, err := s.names(scanning, shardmap.Arc{To: shardmap.Slots}, client.Piecewise(), skip)
+	if err != nil && (scanning.Err() != nil || kverr.KindOf(err) == kverr.Deadline) {
+		incomplete.Store(true)
+		names = s.survivingNames(ctx)
+	} else if err != nil {
 		return nil, err
 	}
+	ctx, cancel = withPartOfTime(ctx, 0.8)
+	defer cancel()
 	found := make([]*adminv1.Namespace, len(names))
 	reading, ctx := errgroup.WithContext(ctx)
 	reading.SetLimit(parallelReads)
@@ -51,10 +65,40 @@ func (s *Service) ListNamespaces(ctx context.Context, _ *adminv1.ListNamespacesR
 	return &adminv1.ListNamespacesResponse{Namespaces: found, Incomplete: incomplete.Load()}, nil
 }
 
-// names returns the namespaces of all shards that answer, and passes the slots of the others to missing.
-func (s *Service) names(ctx context.Context, missing func(shardmap.Arc, error)) (names []string, _ error) {
-	keys := client.Prefix(database.Namespaces.Prefix(nil))
-	for item, err := range s.Executor.ScanStored(ctx, keys, client.Piecewise(), client.KeysOnly(), client.SkipUnavailable(missing)) {
+// withPartOfTime returns a context that ends after a fraction of the time that ctx has left.
+func withPartOfTime(ctx context.Context, fraction float64) (context.Context, context.CancelFunc) {
+	deadline, limited := ctx.Deadline()
+	if !limited {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, time.Duration(fraction*float64(time.Until(deadline))))
+}
+
+// survivingNames asks any replica of each shard, so it waits only for shards that have none left.
+func (s *Service) survivingNames(ctx context.Context) []string {
+	ctx, cancel := withPartOfTime(ctx, 0.5)
+	defer cancel()
+	shards := s.Executor.Map().Records()
+	names := make([][]string, len(shards))
+	var scanning errgroup.Group
+	scanning.SetLimit(parallelScans)
+	for i, shard := range shards {
+		if shard.Shard == shardmap.SystemShard {
+			continue
+		}
+		scanning.Go(func() (err error) {
+			names[i], err = s.names(ctx, shard.Arc, client.Any())
+			return err
+		})
+	}
+	_ = scanning.Wait() // the listing is reported as incomplete in any case
+	return slices.Concat(names...)
+}
+
+// names returns the namespaces in a range of slots.
+func (s *Service) names(ctx context.Context, slots shardmap.Arc, opts ...client.ScanOption) (names []string, _ error) {
+	keys := client.Prefix(database.Namespaces.Prefix(nil)).InSlots(slots)
+	for item, err := range s.Executor.ScanStored(ctx, keys, append(opts, client.KeysOnly())...) {
 		if err != nil {
 			return nil, err
 		}
