@@ -27,11 +27,13 @@ const isolation = [
  * Starts a browser for the tests of one file, and returns the function that opens a tab in it. Tabs cost
  * far less than profiles, and the console keeps no state outside of a tab.
  * @param {Pick<Cluster, "console" | "consoleOf">} cluster
+ * @param {{pageCache?: boolean}} [options] Playwright cannot wait for pages that come from the page cache.
  */
-export async function launch(cluster) {
+export async function launch(cluster, { pageCache = false } = {}) {
   const profile = await chromium.launchPersistentContext("", {
     executablePath: execFileSync("sh", ["-c", 'command -v "${CHROMIUM:-chromium}"'], { encoding: "utf8" }).trim(),
     args: ["--disable-gpu", ...isolation],
+    ignoreDefaultArgs: pageCache ? ["--disable-back-forward-cache"] : [],
     baseURL: cluster.console,
     ignoreHTTPSErrors: true, // a secure local cluster has its own certificate authority
   });

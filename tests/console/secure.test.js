@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { inspect, keyPath, launch, shows } from "./browser.js";
 import { Cluster } from "./cluster.js";
 
@@ -9,6 +10,7 @@ import { Cluster } from "./cluster.js";
 
 const cluster = await Cluster.start("--secure", "--nodes", "1", "--shards", "2");
 const open = await launch(cluster);
+const openWithPageCache = await launch(cluster, { pageCache: true });
 const [reader, writer] = await Promise.all([
   createUser("reader", "--read-all", "--may", "view"),
   createUser("writer", "--read-all", "--write-all"),
@@ -50,6 +52,72 @@ describe("a secure cluster", { concurrency: true }, () => {
     await shows(page.locator("h1"), "Sign in");
     const stored = await page.evaluate(() => JSON.stringify([sessionStorage, localStorage, document.cookie, location.href]));
     assert.ok(!stored.includes(encodeURIComponent(reader)), "the browser has kept the token");
+  });
+
+  test("going back after a sign-out shows nothing of the user's", async (t) => {
+    await cluster.kvctl("put", "diary", "confidential");
+    const page = await openWithPageCache(t, keyPath("key", "diary"));
+    await signIn(page, reader);
+    await shows(page.locator("#value"), "confidential");
+    await page.getByRole("link", { name: "Nodes", exact: true }).click();
+    await shows(page.locator("#nodes"), "n1");
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await shows(page.locator("h1"), "Sign in");
+
+    await page.goBack({ waitUntil: "commit" });
+    await shows(page.locator("h1"), "Sign in");
+    assert.match(page.url(), /diary/);
+    assert.doesNotMatch(await page.content(), /confidential/);
+    // Chromium has further reasons not to restore the page, but other browsers may have only this one.
+    const reasons = await page.evaluate(() => JSON.stringify(performance.getEntriesByType("navigation")[0].toJSON().notRestoredReasons));
+    assert.match(reasons, /"response-cache-control-no-store"/);
+  });
+
+  test("a user who stays in the editor stays signed in", async (t) => {
+    const page = await open(t, "data/new?prefix=staying");
+    await signIn(page, writer);
+    await page.locator("#text").fill("mine");
+    page.once("dialog", (dialog) => dialog.dismiss());
+    await page.getByRole("button", { name: "Sign out" }).click();
+    assert.equal(await page.evaluate(() => sessionStorage.length), 1, "the token is gone");
+
+    page.once("dialog", (dialog) => dialog.accept());
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await shows(page.locator("h1"), "Sign in");
+  });
+
+  test("a slow or failed load does not ask a signed-in user to sign in", async (t) => {
+    const page = await open(t, "nodes");
+    await signIn(page, reader);
+    await shows(page.locator("#nodes"), "n1");
+    let attempts = 0;
+    await page.route("**/ui/data", async (route) => {
+      if (route.request().isNavigationRequest()) {
+        return route.continue();
+      }
+      if (++attempts === 1) {
+        return route.abort();
+      }
+      await setTimeout(5000); // longer than a refresh may take
+      return route.continue();
+    });
+    await page.goto("data");
+    await shows(page.locator("#offline"), /./);
+    assert.ok(await page.locator("#sign-in").isHidden(), "the page asks for a token");
+    assert.ok(await page.locator("#sign-out").isVisible(), "the user cannot sign out");
+    await shows(page.locator("h1"), "Data");
+    assert.equal(attempts, 2);
+    assert.ok(await page.locator("#offline").isHidden());
+  });
+
+  test("a link to a part of a page leads there after the sign-in", async (t) => {
+    await cluster.kvctl("put", "tall", "line\n".repeat(100));
+    const page = await open(t, `${keyPath("key", "tall")}#watch`);
+    await signIn(page, reader);
+    await shows(page.locator("#value"), "line");
+    await page.reload();
+    await shows(page.locator("#value"), "line");
+    assert.ok((await page.evaluate(() => scrollY)) > 0, "the page is at its top");
   });
 
   test("a read-only user is refused an edit that a writer may make", async (t) => {

@@ -6,8 +6,12 @@ document.addEventListener("input", ({ target }) => {
   typed ||= target instanceof Element && target.closest("form[data-typed]") !== null;
 });
 
+export function hasUnsavedText() {
+  return typed && document.querySelector("form[data-typed]") !== null;
+}
+
 window.addEventListener("beforeunload", (event) => {
-  if (typed && document.querySelector("form[data-typed]")) {
+  if (hasUnsavedText()) {
     event.preventDefault(); // the browser asks whether to leave
   }
 });

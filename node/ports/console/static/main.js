@@ -2,11 +2,12 @@
 // to date, and says so when it cannot. After each change it dispatches "console:page" on the document.
 
 import { restoreCursor } from "./charts.js";
-import { excess, interrupt, markSaved, refusal } from "./draft.js";
+import { excess, hasUnsavedText, interrupt, markSaved, refusal } from "./draft.js";
 import { morph } from "./morph.js";
 import { hasToken, send, setToken } from "./session.js";
 
 const refreshTimeout = 4000;
+const loadTimeout = 60000; // a large page on a slow link
 const submitTimeout = 15000;
 const probeInterval = 2000;
 
@@ -117,11 +118,11 @@ function show(answer, inPlace, request) {
 /** @param {number} [interval] */
 function schedule(interval = Number(element("main").dataset.refresh)) {
   clearTimeout(timer);
-  if (document.hidden) {
+  if (document.hidden || element("main").hidden) {
     return;
   }
   if (interval > 0 && !paused) {
-    timer = window.setTimeout(() => load(true), interval);
+    timer = window.setTimeout(refresh, interval);
   } else {
     timer = window.setTimeout(probe, probeInterval);
   }
@@ -154,15 +155,45 @@ async function renewConsoles() {
   }
 }
 
-/** @param {boolean} inPlace */
-async function load(inPlace) {
+async function refresh() {
   const request = ++latest;
   try {
-    show(await send(location.href, { signal: AbortSignal.timeout(refreshTimeout) }).then(pageOf), inPlace, request);
+    show(await send(location.href, { signal: AbortSignal.timeout(refreshTimeout) }).then(pageOf), true, request);
   } catch {
     reportOffline(staleMessage());
   }
   schedule();
+}
+
+/** Replaces the sign-in form with the page that the token opens. Only the node's answer brings the form back. */
+async function loadWithToken() {
+  element("main").hidden = true;
+  schedule(); // this stops the timer while the page is hidden
+  if (!element("sign-out")) {
+    const button = Object.assign(document.createElement("button"), { id: "sign-out", className: "quiet", textContent: "Sign out" });
+    document.querySelector(".session")?.append(button);
+  }
+  while (element("main").hidden) {
+    const request = ++latest;
+    try {
+      show(await send(location.href, { signal: AbortSignal.timeout(loadTimeout) }).then(pageOf), false, request);
+    } catch {
+      reportOffline("This node has not sent the page. Trying again…");
+      await new Promise((resolve) => setTimeout(resolve, probeInterval));
+    }
+  }
+  document.getElementById(location.hash.slice(1))?.scrollIntoView(); // the browser has looked for it in vain
+  schedule();
+}
+
+/** It asks before it removes the token, because a user who stays on the page still needs that. */
+function signOut() {
+  if (hasUnsavedText() && !confirm("Sign out, and discard what you have typed?")) {
+    return;
+  }
+  markSaved();
+  setToken(null);
+  location.reload();
 }
 
 /**
@@ -214,8 +245,8 @@ document.addEventListener("submit", (event) => {
   if (form.getAttribute("id") === "sign-in") {
     event.preventDefault();
     setToken(/** @type {HTMLInputElement} */ (element("token")).value);
-    (resume ?? (() => load(false)))();
-  } else if (form.getAttribute("method") === "post") {
+    (resume ?? loadWithToken)();
+  } else if ((event.submitter?.getAttribute("formmethod") ?? form.getAttribute("method")) === "post") {
     event.preventDefault();
     post(form, event.submitter);
   }
@@ -223,8 +254,7 @@ document.addEventListener("submit", (event) => {
 
 document.addEventListener("click", (event) => {
   if (event.target === element("sign-out")) {
-    setToken(null);
-    location.reload();
+    signOut();
   } else if (event.target === element("pause")) {
     paused = !paused;
     localize(document);
@@ -237,9 +267,7 @@ document.addEventListener("visibilitychange", () => schedule(Math.min(Number(ele
 
 localize(document);
 if (element("sign-in") && hasToken()) {
-  element("main").hidden = true;
-  await load(false);
-  element("main").hidden = false;
+  await loadWithToken();
 } else {
   schedule();
   document.dispatchEvent(new Event("console:page"));
