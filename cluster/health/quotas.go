@@ -35,6 +35,9 @@ func QuotaState(u *adminv1.QuotaUsage) string {
 	return "ok"
 }
 
+// HasFullQuotas reports whether the quota of any prefix is exceeded or nearly full.
+func (s *Report) HasFullQuotas() bool { return s.quotas.GetExceeded()+s.quotas.GetNearlyFull() > 0 }
+
 func (s *Report) quotaProblems() (all []Problem) {
 	count := func(n uint32) string {
 		return english.Plural(int(n), "storage quota", "") + " " + english.PluralWord(int(n), "is", "are")

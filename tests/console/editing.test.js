@@ -24,8 +24,7 @@ for (const [route, open] of Object.entries(routes)) {
   describe(`a ${route} console`, () => {
     test("a replaced key gets the typed TTL, which can be changed and removed", async (t) => {
       const key = `${route}/ttl`;
-      const page = await open(t, "data/new");
-      await page.getByLabel("Key", { exact: true }).fill(key);
+      const page = await open(t, keyPath("edit", key));
       await page.locator("#text").fill("mine");
       await page.getByLabel("TTL").fill("7d");
       await cluster.kvctl("put", key, "theirs", "--ttl", "1h");
@@ -152,4 +151,56 @@ test("a phone shows that a quota is exceeded", { timeout: 120_000 }, async (t) =
   assert.ok(box && box.x + box.width <= 390, `the state is at ${JSON.stringify(box)}`);
   const bar = page.locator("#quotas tr:has(.badge.bad) rect + rect");
   assert.equal(await bar.evaluate((rect) => getComputedStyle(rect).fill), await state.evaluate((badge) => getComputedStyle(badge).color));
+});
+
+test("a phone shows everything about a namespace with a long name", async (t) => {
+  await cluster.kvctl("namespace", "create", "n".repeat(60), "--quota", "1GiB");
+  const page = await routes.direct(t, "namespaces");
+  await inspect(page, "namespaces");
+  await page.setViewportSize({ width: 390, height: 844 });
+  const box = await page.locator("#namespaces .badge").first().boundingBox();
+  assert.ok(box && box.x + box.width <= 390, `the state is at ${JSON.stringify(box)}`);
+  assert.match(await page.locator("#namespaces tbody").innerText(), /Keys.*Leases.*Revision.*Retains.*Shard/s);
+});
+
+test("a split does not ignore a slot that was typed before going back", async (t) => {
+  const page = await routes.direct(t, "actions/split?shard=2");
+  const slot = page.getByLabel("First slot of the new shard");
+  await slot.fill("100");
+  await slot.press("Enter");
+  await shows(page.locator("#command"), "--at 100");
+  await page.goBack();
+  assert.equal(await page.locator("#confirm").innerText(), `Split at slot ${await slot.inputValue()}`);
+
+  await slot.evaluate((/** @type {HTMLInputElement} */ input) => (input.value = "200")); // as if the script had missed it
+  await page.locator("#confirm").click();
+  await shows(page.locator("#conflict"), "Nothing was done.");
+  await shows(page.locator("#confirm"), "Split at slot 200");
+  await inspect(page, "split");
+});
+
+test("the fields of a hash are filtered, whatever its name", async (t) => {
+  const key = "two\r\nlines";
+  await cluster.redis("HSET", key, "name", "Ada", "email", "ada@example.com", "nickname", "A");
+  const page = await routes.direct(t, keyPath("key", key));
+  await page.getByLabel("Field contains").fill("name");
+  await Promise.all([page.waitForEvent("load"), press(page, "Filter")]);
+  assert.deepEqual(await page.locator("#elements pre").allInnerTexts(), ["name", "Ada", "nickname", "A"]);
+  await inspect(page, "filter");
+});
+
+test("a taken name can be changed", async (t) => {
+  await cluster.kvctl("namespace", "create", "patroni");
+  await cluster.kvctl("put", "taken", "theirs", "--ttl", "1h");
+  const page = await routes.direct(t, "data/new?prefix=taken");
+  await page.locator("#text").fill("mine");
+  await press(page, "Create");
+  await shows(page.getByRole("alert"), "This name is taken");
+  await inspect(page, "taken");
+  await page.getByLabel("Key", { exact: true }).fill("free");
+  await press(page, "Create");
+  await shows(page.locator("#value"), "mine");
+  await page.goto("data?prefix=needle");
+  await shows(page.locator(".empty"), "*needle*");
+  await inspect(page, "suggestion");
 });

@@ -42,6 +42,22 @@ describe("a cluster that loses its nodes", () => {
     await shows(page.locator(".timeline"), "n3 became unreachable");
   });
 
+  test("a node that must not be stopped stands out, and all buttons fit", async (t) => {
+    const page = await open(t, "nodes");
+    await page.getByRole("link", { name: "Cordon n2" }).click();
+    await page.locator("#confirm").click();
+    await shows(page.locator("#jobs"), "The node is cordoned.");
+    t.after(() => cluster.kvctl("node", "uncordon", "n2"));
+    await page.goto("nodes");
+    const risk = page.locator('[data-node="n2"] .stop');
+    await shows(risk, "Not safe to stop");
+    await inspect(page, "unsafe");
+    const colorOf = (/** @type {Element} */ element) => getComputedStyle(element).color;
+    const colors = [await risk.evaluate(colorOf), await page.locator('[data-node="n3"] .badge').evaluate(colorOf)];
+    const hidden = await page.getByRole("group", { name: "Nodes" }).evaluate((table) => table.scrollWidth - table.clientWidth);
+    assert.deepEqual({ color: colors[0], hidden }, { color: colors[1], hidden: 0 });
+  });
+
   test("without quorum the pages load and mark stale figures", async (t) => {
     const [events, page] = await Promise.all([open(t, "events"), open(t, "nodes")]);
     await shows(events.locator(".timeline, .empty"), /./);

@@ -20,6 +20,12 @@ func (g *Gate) Permits(c *Caller, right Right) bool {
 	return may != nil && may.rights.has(right) || !g.enforces(t, c)
 }
 
+// MayWrite is like MayRead, for writing a key.
+func (g *Gate) MayWrite(c *Caller, key []byte) bool {
+	t, allowed := g.allows(c, Write, key)
+	return allowed || t != nil && !g.enforces(t, c)
+}
+
 // ReadablePrefixes returns, in order, the prefixes that confine a caller's reads. It returns nothing for
 // a caller who may read all keys or none.
 func (g *Gate) ReadablePrefixes(c *Caller, db database.Number) []string {

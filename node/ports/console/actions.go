@@ -37,7 +37,8 @@ type proposal struct {
 
 	Confirm, URL string // the label and the target of the form
 	FormID       string
-	// Basis names the state that the dry run depends on. The confirmation is refused if it has changed.
+	// Basis names the state and the options that the dry run depends on. The confirmation is refused if
+	// it has changed.
 	Basis   string
 	Changed bool
 	Loads   freshness
@@ -82,6 +83,15 @@ type survey struct {
 
 // action makes a proposal from the parameters of the URL.
 type action func(*request, survey) (*proposal, error)
+
+// option returns an option of an action. A confirmation sends what its field shows, which may not be what
+// the dry run was made for.
+func (r *request) option(name string) string {
+	if r.PostForm.Has(name) {
+		return r.field(name)
+	}
+	return r.param(name)
+}
 
 // propose bypasses the cached status, which may predate the user's last action.
 func (a action) propose(r *request) (*proposal, error) {

@@ -16,6 +16,7 @@ const shownConsoles = 6
 type addresses struct {
 	Name                                string
 	HTTP, Redis, RedisCluster, Sentinel string
+	Etcd                                string
 	Silent                              bool // the node did not answer, so they are the last known ones
 	id                                  shardmap.NodeID
 }
@@ -32,7 +33,7 @@ func newAddressBook(members []shardmap.Node, reports map[shardmap.NodeID]*peerv1
 		a := known[n.ID]
 		r, answered := reports[n.ID]
 		if answered {
-			a = addresses{HTTP: r.HttpAddress, Redis: r.RedisAddress, RedisCluster: r.RedisClusterAddress, Sentinel: r.RedisSentinelAddress}
+			a = addresses{HTTP: r.HttpAddress, Redis: r.RedisAddress, RedisCluster: r.RedisClusterAddress, Sentinel: r.RedisSentinelAddress, Etcd: r.EtcdAddress}
 		}
 		a.id, a.Name, a.Silent = n.ID, n.Name, !answered
 		book = append(book, a)
@@ -72,4 +73,9 @@ func (book addressBook) HasCluster() bool {
 // HasSentinel reports whether any node has a Sentinel port.
 func (book addressBook) HasSentinel() bool {
 	return slices.ContainsFunc(book, func(a addresses) bool { return a.Sentinel != "" })
+}
+
+// HasEtcd reports whether any node has an etcd port.
+func (book addressBook) HasEtcd() bool {
+	return slices.ContainsFunc(book, func(a addresses) bool { return a.Etcd != "" })
 }

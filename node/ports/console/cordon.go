@@ -24,15 +24,18 @@ func proposeCordon(r *request, s survey) (*proposal, error) {
 	if err != nil {
 		return nil, err
 	}
-	typed := cmp.Or(strings.TrimSpace(r.param("for")), "1h")
+	typed := cmp.Or(compactDuration(strings.TrimSpace(r.option("for"))), "1h")
 	p := &proposal{Title: "Cordon " + n.Label(), Subject: nodesLink, Cordon: &cordonChoice{n.ID, typed}}
+	if n.Cordoned() {
+		p.Title = "Extend the cordon of " + n.Label()
+	}
 	length, err := durations.Parse(typed)
 	if err != nil || length < time.Second || length > longestCordon {
 		p.refuse("the duration must be from 1s to 7d, such as 30m or 12h; drain a node that will be away for longer")
 		return p, nil
 	}
 	p.Command = "kvctl node cordon " + s.argument(n) + " --for " + shellQuote(typed)
-	p.Confirm, p.Basis = p.Title, n.ID
+	p.Confirm, p.Basis = p.Title, n.ID+" "+length.String()
 	p.URL = "/ui/actions/cordon?" + url.Values{"node": {n.ID}, "for": {typed}}.Encode()
 	p.Summary = "For " + formatPeriod(length) + ", the node leads no shard and receives no new replicas, and its replicas are not replaced " +
 		"while it is down. It keeps its data and continues to vote. Stop it only when the Nodes page says that this is safe."
@@ -43,8 +46,11 @@ func proposeCordon(r *request, s survey) (*proposal, error) {
 	if _, member := s.draining[n.ID]; !member {
 		p.refuse("this node has not joined the cluster")
 	}
+	if r.opts.ShardTime().Add(length).Before(n.CordonedUntil) {
+		p.warn("the duration counts from now, so this shortens the cordon")
+	}
 	for _, other := range s.Nodes {
-		if other.ID != n.ID && other.Cordoned() {
+		if !n.Cordoned() && other.Cordoned() {
 			p.warn("%s is cordoned already; the cluster refuses if a shard would have no quorum without the cordoned nodes", other.Label())
 		}
 	}

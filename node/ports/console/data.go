@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -9,6 +10,8 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -51,6 +54,8 @@ type storedKey struct {
 	Formats []link
 	Text    string
 	Shown   uint64 // the bytes of the value that Text covers
+	// WholeURL shows all of the value. Only the page of the key has one.
+	WholeURL string
 }
 
 // readKey returns an error if the request is at fault, and otherwise records it in the result (UI4).
@@ -85,8 +90,9 @@ func (r *request) remaining(expires time.Time) time.Duration {
 
 // render prepares the value for the page.
 func (k *storedKey) render(r *request) error {
-	k.Format, k.Formats = chooseFormat(r, viewFormats(k.value))
-	text, shown := k.Format.show(k.value)
+	whole := r.param("whole") != ""
+	k.Format, k.Formats = chooseFormat(r, viewFormats(k.value, whole))
+	text, shown := k.Format.show(k.value, whole)
 	k.Text, k.Shown = text, uint64(shown)
 	return r.chargeText(len(text))
 }
@@ -94,12 +100,27 @@ func (k *storedKey) render(r *request) error {
 // Editable reports whether the value is a string that is small enough for the editor.
 func (k *storedKey) Editable() bool { return k.Collection == nil && k.Size <= maxEditBytes }
 
+// mayWrite says whether to offer the forms that change a key.
+func (r *request) mayWrite(key string) bool {
+	return r.opts.Gate.MayWrite(access.From(r.ctx), database.Number(r.db).Bound([]byte(key)))
+}
+
+// mayCreate says whether to offer the form for a new key, whose name and database are still open.
+func (r *request) mayCreate() bool {
+	return r.mayWrite("") || r.opts.Gate.MayWriteAny(access.From(r.ctx))
+}
+
 type keyDetails struct {
 	*storedKey
+	MayWrite bool
+	Etcd     etcdKeys     // set if the key does not exist
 	Done     string       // what the form that led here did
 	Folder   *link        // nil if the key has none that the user may list
 	Elements *elementPage // nil for a string
 }
+
+// EditLimit is the size of the largest value that is Editable.
+func (keyDetails) EditLimit() uint64 { return maxEditBytes }
 
 // outcome returns what the URL says was done to the key, unless the key has changed since.
 func (k *storedKey) outcome(r *request) string {
@@ -114,11 +135,12 @@ func (k *storedKey) outcome(r *request) string {
 }
 
 func keyPage(r *request) (page, error) {
-	k, err := r.readKey(r.param("key"))
+	k, err := r.readKey(cmp.Or(r.param("key"), parseKey(r.param("typed"))))
 	if err != nil {
 		return page{}, err
 	}
-	details := keyDetails{storedKey: k, Done: k.outcome(r), Folder: r.folderLink(k.Key)}
+	details := &keyDetails{storedKey: k, Done: k.outcome(r), Folder: r.folderLink(k.Key), MayWrite: r.mayWrite(k.Key)}
+	k.WholeURL = r.with("whole", "1", "done", "", "version", "")
 	if k.Collection != nil {
 		if details.Elements, k.Err = r.readElements(k); k.Err != nil && readStatus(k.Err) != http.StatusOK {
 			return page{}, k.Err
@@ -128,6 +150,7 @@ func keyPage(r *request) (page, error) {
 	// A key that a form has led to may have expired at once, which is not the form's failure.
 	if k.Err == nil && !k.Found && r.param("done") == "" {
 		p.status = http.StatusNotFound
+		details.Etcd = r.etcdKeys()
 	}
 	return p, k.render(r)
 }

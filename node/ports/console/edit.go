@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 
@@ -24,6 +25,14 @@ type draft struct {
 	Key     string
 	Version uint64     // the one to replace; 0 if the key must not exist
 	Current *storedKey // nil unless the page shows it
+	// Expires and Ephemeral describe the key that the editor has last seen, which may be gone by now.
+	Expires   time.Time
+	Ephemeral bool
+
+	// These are set by pageFor.
+	Remaining time.Duration // until Expires
+	ReadOnly  bool
+	Etcd      etcdKeys // set if the form creates a key
 
 	NewKey    bool // the key and its database are fields of the form
 	Format    format
@@ -32,7 +41,22 @@ type draft struct {
 	// After a submit that has failed, one of these is set. Unknown stays set until the shard has decided.
 	Conflict, Unknown bool
 	Refusal           error
+	// AfterUnknown says that the conflict may be with an earlier submit of this form.
+	AfterUnknown bool
 }
+
+// pageFor completes a page with the form.
+func (d *draft) pageFor(r *request, p page) (page, error) {
+	p.Data, d.Remaining = d, r.remaining(d.Expires)
+	d.ReadOnly = d.NewKey && !r.mayCreate() || !d.NewKey && !r.mayWrite(d.Key)
+	if d.Version == 0 && p.template == "edit" {
+		d.Etcd = r.etcdKeys()
+	}
+	return p, r.chargeText(len(d.Key) + len(d.Text) + len(d.TTL))
+}
+
+// LostLifetime reports whether saving would recreate a key that was not meant to be permanent.
+func (d *draft) LostLifetime() bool { return d.Version == 0 && (d.Ephemeral || !d.Expires.IsZero()) }
 
 // Formats returns the choices of the editor.
 func (*draft) Formats() []format { return []format{asText, asHex, asBase64} }
@@ -42,7 +66,7 @@ func (*draft) MaxBytes() int { return maxFormBytes }
 
 func newKeyPage(r *request) (page, error) {
 	d := &draft{FormID: r.newFormID(), Key: parseKey(r.param("prefix")), NewKey: true, Format: asText}
-	return page{template: "edit", Title: "New key", Data: d}, nil
+	return d.pageFor(r, page{template: "edit", Title: "New key"})
 }
 
 func editPage(r *request) (page, error) {
@@ -59,10 +83,10 @@ func editPage(r *request) (page, error) {
 	if !k.Editable() {
 		return page{}, kverr.New(kverr.TooLarge, "the console edits values of up to %s; use kvctl put for this one", humanize.IBytes(maxEditBytes))
 	}
-	d := &draft{FormID: r.newFormID(), Key: k.Key, Version: k.Version}
+	d := &draft{FormID: r.newFormID(), Key: k.Key, Version: k.Version, Expires: k.Expires, Ephemeral: k.Ephemeral}
 	d.Format, _ = chooseFormat(r, editFormats(k.value))
 	d.Text = d.Format.encode(k.value)
-	return page{template: "edit", Title: "Edit " + formatKey(k.Key), Data: d}, r.chargeText(len(d.Text))
+	return d.pageFor(r, page{template: "edit", Title: "Edit " + formatKey(k.Key)})
 }
 
 func deletePage(r *request) (page, error) { return r.formAboutKey("delete", "Delete ") }
@@ -78,8 +102,11 @@ func (r *request) formAboutKey(template, title string) (page, error) {
 	case !k.Found:
 		return page{redirect: r.db.KeyURL(k.Key)}, nil
 	}
+	if err := k.render(r); err != nil {
+		return page{}, err
+	}
 	d := &draft{FormID: r.newFormID(), Key: k.Key, Version: k.Version, Current: k}
-	return page{template: template, Title: title + formatKey(k.Key), Data: d}, k.render(r)
+	return d.pageFor(r, page{template: template, Title: title + formatKey(k.Key)})
 }
 
 // unreadableKeyPage replaces a form that cannot be filled in.
@@ -96,7 +123,8 @@ func (r *request) readDraft() (d *draft, err error) {
 	if d.Version, err = strconv.ParseUint(r.field("version"), 10, 64); err != nil {
 		return nil, kverr.New(kverr.Invalid, "the form has no valid version; reload the page")
 	}
-	d.Unknown = r.field("unknown") != ""
+	d.Expires, _ = time.Parse(time.RFC3339, r.field("expires")) // a permanent key has none
+	d.Unknown, d.Ephemeral = r.field("unknown") != "", r.field("ephemeral") != ""
 	d.FormID, err = r.formID()
 	return d, err
 }
@@ -122,11 +150,12 @@ func saveKey(r *request) (page, error) {
 	if r.field("as") == "" {
 		return d.save(r, title)
 	}
-	p := page{template: "edit", Title: title, Data: d}
+	p := page{template: "edit", Title: title}
 	if err := d.convert(format(r.field("as"))); err != nil {
 		return d.showAgain(r, p, err)
 	}
-	return p, r.chargeText(len(d.Key) + len(d.Text) + len(d.TTL))
+	d.keepConflict(r, p)
+	return d.pageFor(r, p)
 }
 
 // convert rewrites the text in another format, or leaves it as it is (UI7).
@@ -163,6 +192,8 @@ func (d *draft) put() (op *kvv1.Operation, err error) {
 		}
 	case d.Version != 0:
 		op.Expiry = kvv1.Expiry_EXPIRY_KEEP
+	case d.LostLifetime():
+		return nil, kverr.New(kverr.Invalid, "the key was not permanent before; enter a new TTL, or none to make it permanent")
 	}
 	op.Value, err = d.Format.decode(d.Text)
 	return op, err
@@ -199,29 +230,50 @@ func (d *draft) write(r *request, form page, op *kvv1.Operation, done string) (p
 	return page{redirect: r.db.URL("/ui/data/key", "key", d.Key, "done", done, "version", strconv.FormatUint(a.Version, 10))}, nil
 }
 
-// showAgain returns the form with the user's text and the reason why it was not applied. The form moves on
-// to a newer version only if the page shows that version.
+// showAgain returns the form with the user's text and the reason why it was not applied.
 func (d *draft) showAgain(r *request, p page, cause error) (page, error) {
-	p.Data, p.status = d, errorPage(cause, true).status
+	p.status = errorPage(cause, true).status
 	switch kverr.KindOf(cause) {
 	case kverr.OutcomeUnknown: // it keeps its id, so it can be submitted again
 		d.Unknown, p.status = true, http.StatusFailedDependency // as in the HTTP API, since proxies retry a 503
 	case kverr.CondFailed:
-		d.FormID, d.Conflict, d.Unknown, p.status = r.newFormID(), true, false, http.StatusConflict
-		switch k, err := r.readKey(d.Key); {
-		case err != nil || k.Err != nil:
-		case k.Collection != nil && p.template == "edit": // the form keeps its version, so it cannot replace it
-			d.Conflict, d.Refusal = false, k.notAString()
-		case k.render(r) == nil:
-			if d.Version == 0 { // an empty TTL meant none, and would now keep that of the other writer
-				d.TTL = cmp.Or(d.TTL, noTTL)
-			}
-			d.Current, d.Version, d.NewKey = k, k.Version, false
-		}
+		d.FormID, p.status = r.newFormID(), http.StatusConflict
+		d.AfterUnknown, d.Unknown = d.Unknown, false
+		d.showConflict(r, p)
 	default:
 		if d.Refusal = cause; !d.Unknown {
 			d.FormID = r.newFormID()
 		}
+		d.keepConflict(r, p)
 	}
-	return p, r.chargeText(len(d.Key) + len(d.Text) + len(d.TTL))
+	return d.pageFor(r, p)
+}
+
+// keepConflict shows a conflict again that the submitted form showed. A form whose outcome is unknown must
+// keep its version, or a repeated submit would be another write.
+func (d *draft) keepConflict(r *request, p page) {
+	if r.field("conflict") != "" && !d.Unknown {
+		d.showConflict(r, p)
+	}
+}
+
+// showConflict moves the form on to a newer version only if the page can show that version. The form for a
+// new key never moves on, since its user has not asked to replace anything.
+func (d *draft) showConflict(r *request, p page) {
+	d.Conflict = true
+	switch k, err := r.readKey(d.Key); {
+	case err != nil || k.Err != nil || k.render(r) != nil:
+	case d.NewKey:
+		d.Current = k
+	case k.Collection != nil && p.template == "edit": // the form keeps its version, so it cannot replace it
+		d.Conflict, d.Refusal = false, k.notAString()
+	default:
+		if k.Found && d.Version == 0 && !d.LostLifetime() { // an empty TTL meant none, and would now keep that of the other writer
+			d.TTL = cmp.Or(d.TTL, noTTL)
+		}
+		if k.Found {
+			d.Expires, d.Ephemeral = k.Expires, k.Ephemeral
+		}
+		d.Current, d.Version = k, k.Version
+	}
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -19,6 +20,9 @@ const (
 	openBytes = 512
 	// cellBytes is what the markup around a name or a value costs, in terms of chargeText.
 	cellBytes = 32
+	// A filter reads so many parts of a collection for one page, unless it has enough matches sooner.
+	filteredParts = 16
+	enoughMatches = 200
 )
 
 // elementPage is a part of a collection.
@@ -30,6 +34,10 @@ type elementPage struct {
 	Incomplete bool
 	// Shifted says that a list has changed since the earlier pages were counted.
 	Shifted bool
+	// Sorted says that the elements have no order of their own, so the page has sorted them.
+	Sorted     bool
+	Filterable bool
+	Filter     string // is in the name of every element
 }
 
 // elementRow is an element, or one field of a stream's entry.
@@ -48,6 +56,7 @@ type elementCell struct {
 	Open        bool   // the user has asked for all of it
 	Shown, Size uint64
 	WholeURL    string // set if Shown is less than Size
+	Anchor      string // lets WholeURL lead back to this cell
 }
 
 var elementColumns = map[collection.Type][]string{
@@ -60,7 +69,8 @@ var elementColumns = map[collection.Type][]string{
 
 // readElements returns the page of a collection that the request asks for.
 func (r *request) readElements(k *storedKey) (*elementPage, error) {
-	part, next, err := r.fetchElements(k.Key, r.param("cursor"))
+	filter := parseKey(r.param("filter"))
+	part, next, err := r.fetchMatches(k.Key, r.param("cursor"), filter)
 	if err != nil {
 		return nil, err
 	}
@@ -70,6 +80,13 @@ func (r *request) readElements(k *storedKey) (*elementPage, error) {
 	counted := cmp.Or(r.param("counted"), version)
 	p := &elementPage{Columns: elementColumns[part.Type], Incomplete: part.Incomplete, Shifted: part.Type == collection.List && counted != version}
 	elements, _ := part.CutMetadata()
+	p.Sorted, p.Filterable = part.Type == collection.Hash || part.Type == collection.Set, hasNames(part.Type)
+	if p.Filterable {
+		p.Filter = filter
+	}
+	if p.Sorted {
+		slices.SortFunc(elements, func(a, b collection.Element) int { return bytes.Compare(a.Name, b.Name) })
+	}
 	for _, e := range elements {
 		if err := p.add(r, part.Type, e, index); err != nil {
 			return nil, err
@@ -77,11 +94,11 @@ func (r *request) readElements(k *storedKey) (*elementPage, error) {
 		index++
 	}
 	if r.param("cursor") != "" {
-		p.Pages = append(p.Pages, link{Label: "First", URL: r.db.KeyURL(k.Key)})
+		p.Pages = append(p.Pages, link{Label: "First", URL: r.with("cursor", "", "index", "", "counted", "", "whole", "")})
 	}
 	more := len(next) > 0
 	if more && part.Type == collection.Stream { // only its groups may remain
-		following, _, err := r.fetchElements(k.Key, string(next))
+		following, _, err := r.fetchMatches(k.Key, string(next), "")
 		if err != nil {
 			return nil, err
 		}
@@ -89,7 +106,7 @@ func (r *request) readElements(k *storedKey) (*elementPage, error) {
 		more = len(entries) > 0
 	}
 	if more {
-		url := r.db.URL("/ui/data/key", "key", k.Key, "cursor", string(next), "index", strconv.Itoa(index), "counted", counted)
+		url := r.with("cursor", string(next), "index", strconv.Itoa(index), "counted", counted, "whole", "", "done", "", "version", "")
 		p.Pages = append(p.Pages, link{Label: "Next", URL: url})
 	}
 	return p, nil
@@ -119,7 +136,7 @@ func (p *elementPage) add(r *request, t collection.Type, e collection.Element, i
 
 func (p *elementPage) addRow(r *request, row elementRow, contents ...[]byte) error {
 	for _, content := range contents {
-		cell := r.newCell(content)
+		cell := r.newCell(content, fmt.Sprintf("cell-%d-%d", len(p.Rows), len(row.Cells)))
 		if err := r.chargeText(cellBytes + len(cell.Text) + len(cell.Summary) + len(cell.WholeURL)); err != nil {
 			return err
 		}
@@ -131,15 +148,18 @@ func (p *elementPage) addRow(r *request, row elementRow, contents ...[]byte) err
 
 // newCell shortens a very large element unless the user asks for all of it, since a page that the node
 // has no memory for would also hide the others.
-func (r *request) newCell(content []byte) elementCell {
+func (r *request) newCell(content []byte, anchor string) elementCell {
 	cell := elementCell{Size: uint64(len(content)), Binary: !isText(content, "\t\r\n")}
 	if len(content) > openBytes {
 		cell.Summary, _ = preview(content)
 	}
 	large := len(content) > maxTextBytes
 	cell.Open = large && r.param("whole") != ""
+	if large {
+		cell.Anchor = anchor
+	}
 	if large && !cell.Open {
-		content, cell.WholeURL = head(content, maxTextBytes), r.with("whole", "1")
+		content, cell.WholeURL = head(content, maxTextBytes), r.with("whole", "1")+"#"+anchor
 	}
 	cell.Text, cell.Shown = string(content), uint64(len(content))
 	if cell.Binary {
@@ -148,9 +168,34 @@ func (r *request) newCell(content []byte) elementCell {
 	return cell
 }
 
-func (r *request) fetchElements(key, cursor string) (part collection.Patch, next []byte, _ error) {
+func hasNames(t collection.Type) bool {
+	return t == collection.Hash || t == collection.Set || t == collection.SortedSet
+}
+
+// fetchMatches returns the next elements whose names contain a text, and the cursor after them.
+func (r *request) fetchMatches(key, cursor, text string) (collection.Patch, []byte, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
 	defer cancel()
+	var matches []collection.Element
+	for parts := 1; ; parts++ {
+		part, next, err := r.fetchElements(ctx, key, cursor)
+		if err != nil || text == "" || !hasNames(part.Type) {
+			return part, next, err
+		}
+		for _, e := range part.Elements {
+			if bytes.Contains(e.Name, []byte(text)) {
+				matches = append(matches, e)
+			}
+		}
+		if len(next) == 0 || parts == filteredParts || len(matches) >= enoughMatches {
+			part.Elements = matches
+			return part, next, nil
+		}
+		cursor = string(next)
+	}
+}
+
+func (r *request) fetchElements(ctx context.Context, key, cursor string) (part collection.Patch, next []byte, _ error) {
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Key: []byte(key), Value: collection.PageCommand([]byte(cursor)).Encode()}
 	a := r.opts.Executor.DoOne(ctx, op, executor.Mode{Memory: r.memory})
 	if a.Error != nil {

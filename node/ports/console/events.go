@@ -18,3 +18,14 @@ func newestFirst(log []events.Event) []events.Event {
 	slices.Reverse(log)
 	return log
 }
+
+// eventLevel returns the level of a kind of event, or "" if it is routine.
+func eventLevel(kind string) string {
+	switch kind {
+	case "failed", "unreachable", "lost", "diverged", "inconsistent", "backup-failed":
+		return bad
+	case "slow", "recovery", "recreated":
+		return warning
+	}
+	return ""
+}

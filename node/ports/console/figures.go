@@ -23,16 +23,17 @@ const (
 
 // figures are what all viewers share, so that the cost of the console does not grow with their number.
 type figures struct {
-	status    cached[*clusterState]
-	loads     cached[*adminv1.ShardLoadsResponse]
-	history   cached[*adminv1.HistoryResponse]
-	rates     cached[*adminv1.TrafficResponse] // without keys
-	plan      cached[*adminv1.PlacementPlanResponse]
-	events    cached[[]events.Event]
-	settings  cached[*adminv1.ListSettingsResponse]
-	clients   cached[*adminv1.ListClientsResponse]
-	addresses cached[addressBook]
-	occupancy cached[occupancy]
+	status     cached[*clusterState]
+	loads      cached[*adminv1.ShardLoadsResponse]
+	history    cached[*adminv1.HistoryResponse]
+	rates      cached[*adminv1.TrafficResponse] // without keys
+	plan       cached[*adminv1.PlacementPlanResponse]
+	events     cached[[]events.Event]
+	settings   cached[*adminv1.ListSettingsResponse]
+	clients    cached[*adminv1.ListClientsResponse]
+	addresses  cached[addressBook]
+	occupancy  cached[occupancy]
+	namespaces cached[etcdKeys]
 }
 
 // clusterState is a diagnosis, with the last figures of the nodes that did not answer.
@@ -83,6 +84,9 @@ func (f *figures) init(opts Options) {
 	})
 	f.occupancy.init(liveRefresh, now, func(ctx context.Context, _ occupancy) (occupancy, error) {
 		return findOccupancy(ctx, opts.Executor)
+	})
+	f.namespaces.init(liveRefresh, now, func(ctx context.Context, _ etcdKeys) (etcdKeys, error) {
+		return findNamespaces(ctx, opts.Executor)
 	})
 	f.addresses.init(liveRefresh, now, func(ctx context.Context, before addressBook) (addressBook, error) {
 		return newAddressBook(opts.Executor.Map().Nodes(), opts.Reports(ctx), before), nil

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"html/template"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 var formats = template.FuncMap{
 	"bytes": humanize.IBytes, "rate": formatRate, "micros": formatMicros, "span": formatSpan, "ttl": formatTTL, "count": formatCount,
 	"key": formatKey, "splitKey": splitKey, "sentence": sentence, "prose": prose, "plural": plural, "meter": newMeter,
+	"dated": dated, "eventLevel": eventLevel,
 	"iso": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 
@@ -79,6 +81,20 @@ func formatTTL(d time.Duration) string {
 		return large
 	}
 	return large + small
+}
+
+// spelledDuration matches a duration as pages show it, such as "1 day 12 h" or "90 minutes".
+var spelledDuration = regexp.MustCompile(`^(\d+(,\d{3})* *(d|days?|h|hours?|m|min|minutes?|s|seconds?) *)+$`)
+
+var shortUnits = strings.NewReplacer(" ", "", ",", "", "days", "d", "day", "d", "hours", "h", "hour", "h",
+	"minutes", "m", "minute", "m", "min", "m", "seconds", "s", "second", "s")
+
+// compactDuration rewrites a spelledDuration in the syntax of kvctl, and leaves other text as it is.
+func compactDuration(text string) string {
+	if !spelledDuration.MatchString(text) {
+		return text
+	}
+	return shortUnits.Replace(text)
 }
 
 func formatCount(n int) string { return humanize.Comma(int64(n)) }
@@ -151,6 +167,22 @@ func prose(text string) (spans []span) {
 		}
 		spans, text = append(spans, span{Text: text[:start]}, span{command, true}), text[start+len(command):]
 	}
+}
+
+// datedText is a part of a message, and the time that follows it unless that is empty.
+type datedText struct{ Text, Time string }
+
+var untilTime = regexp.MustCompile(`until (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)`)
+
+// dated marks when something ends in a message, so that the script shows it like every other time.
+func dated(text string) (parts []datedText) {
+	done := 0
+	for _, match := range untilTime.FindAllStringSubmatchIndex(text, -1) {
+		from, to := match[2], match[3]
+		parts = append(parts, datedText{text[done:from], text[from:to]})
+		done = to
+	}
+	return append(parts, datedText{Text: text[done:]})
 }
 
 // meter is a bar that shows a fraction.

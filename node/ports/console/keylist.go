@@ -45,6 +45,9 @@ type keyList struct {
 	next  string // the After of the next page, if there is one
 	bytes int    // of the values that were read
 
+	Suggestion   *link // a search that may find what the text has not
+	Etcd         etcdKeys
+	MayCreate    bool
 	Denied       bool
 	Readable     []link // the user's prefixes, if the page cannot list this one
 	Databases    []link // those with keys
@@ -64,6 +67,8 @@ func dataPage(r *request) (page, error) {
 	var hint sync.WaitGroup
 	defer hint.Wait()
 	hint.Go(func() { list.Databases = r.databasesWithKeys() })
+	hint.Go(func() { list.Etcd = r.etcdKeys() })
+	list.MayCreate = r.mayCreate()
 	if text == "" {
 		list.Readable = r.readablePrefixes(list.tree)
 	}
@@ -199,6 +204,7 @@ func (l *keyList) addLinks(r *request) {
 	if l.Search == nil { // a watch cannot select by a pattern
 		l.WatchURL = r.db.watchURL("prefix", l.Prefix)
 	}
+	l.Suggestion = l.suggestSearch(r)
 	if l.After != "" {
 		l.Pages = append(l.Pages, link{Label: "First", URL: r.with("after", "")})
 	}

@@ -32,7 +32,7 @@ func proposeSplit(r *request, s survey) (*proposal, error) {
 	// Only the replicas know the middle of the data, so the default is the middle of the range.
 	at := (shard.From + shard.To) / 2
 	p.Split = &splitChoice{shard.ID, at, shard.From + 1, shard.To - 1}
-	if text := r.param("slot"); text != "" {
+	if text := r.option("slot"); text != "" {
 		slot, err := strconv.ParseUint(text, 10, 32)
 		if at = uint32(slot); err != nil || at < p.Split.Least || at > p.Split.Most {
 			p.refuse("the new shard must start at a slot from %d to %d", p.Split.Least, p.Split.Most)
@@ -45,7 +45,7 @@ func proposeSplit(r *request, s survey) (*proposal, error) {
 		"Requests for its keys wait until it has elected a leader. The sizes assume that the data is spread evenly over the slots."
 	p.Command = fmt.Sprintf("kvctl shard split %d --at %d", shard.ID, at)
 	p.Confirm, p.URL = fmt.Sprintf("Split at slot %d", at), fmt.Sprintf("/ui/actions/split?shard=%d&slot=%d", shard.ID, at)
-	p.Basis = fmt.Sprint(shard.ArcEpoch)
+	p.Basis = fmt.Sprint(shard.ArcEpoch, at)
 	before := s.rangeOf(shard)
 	lower, upper := before, before
 	lower.When, lower.Last, lower.Size.Bytes = "After", at-1, before.Size.Bytes*uint64(at-shard.From)/uint64(shard.To-shard.From)

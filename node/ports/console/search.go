@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/ports/resp/glob"
 )
@@ -71,6 +72,16 @@ func parsePattern(text string) (glob.Pattern, error) {
 		return "", kverr.New(kverr.Invalid, "%s; shorten it", strings.TrimPrefix(string(refusal.Text), "ERR "))
 	}
 	return pattern, nil
+}
+
+// suggestSearch offers to look within all keys for plain text that no key begins with.
+func (l *keyList) suggestSearch(r *request) *link {
+	plain := l.Text != "" && !hasWildcard(l.Text) && !strings.Contains(l.Text, `\`)
+	if !plain || len(l.Rows) > 0 || l.After != "" || !r.opts.Executor.ReadsAll(r.ctx, database.Number(r.db)) {
+		return nil
+	}
+	pattern := formatKey("*" + l.Text + "*")
+	return &link{Label: pattern, URL: r.with("prefix", pattern, "search", "1")}
 }
 
 // search lists the keys that match a pattern. As with Redis's SCAN, the user must be allowed to read

@@ -7,6 +7,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/text/kvjson"
+	"github.com/ringfort/ringfort/raftstore/state"
 )
 
 // This file has the form that changes only the TTL of a key, whatever its type and size.
@@ -40,9 +41,12 @@ func parseExpiry(text string) (_ kvv1.Expiry, micros uint64, _ error) {
 	if strings.EqualFold(text, noTTL) {
 		return kvv1.Expiry_EXPIRY_NONE, 0, nil
 	}
-	ttl, err := kvjson.ParseTTL("TTL", text)
+	ttl, err := kvjson.ParseTTL("TTL", compactDuration(text))
 	if err != nil {
 		return 0, 0, kverr.New(kverr.Invalid, "%w", err)
+	}
+	if ttl > state.MaxTTL {
+		return 0, 0, kverr.New(kverr.Invalid, "a TTL can be at most %s; enter a shorter one, or none for a permanent key", formatTTL(state.MaxTTL))
 	}
 	return kvv1.Expiry_EXPIRY_AFTER, uint64(max(ttl, time.Microsecond).Microseconds()), nil
 }

@@ -67,6 +67,14 @@ func head(value []byte, limit int) []byte {
 	return value[:end]
 }
 
+// shownPart is head, unless the user has asked for the whole value.
+func shownPart(value []byte, limit int, whole bool) []byte {
+	if whole {
+		return value
+	}
+	return head(value, limit)
+}
+
 // preview returns the start of a value on one line.
 func preview(value []byte) (text string, binary bool) {
 	start := head(value, previewBytes)
@@ -83,9 +91,9 @@ func preview(value []byte) (text string, binary bool) {
 }
 
 // viewFormats returns the ways to show a value, the best one first.
-func viewFormats(value []byte) []format {
+func viewFormats(value []byte, whole bool) []format {
 	switch {
-	case !isText(head(value, maxTextBytes), "\t\r\n"):
+	case !isText(shownPart(value, maxTextBytes, whole), "\t\r\n"):
 		return []format{asHex}
 	case len(value) <= maxTextBytes && json.Valid(value) && indentation(value) > 0 && indentation(value) <= 4*maxTextBytes:
 		return []format{asJSON, asText, asHex}
@@ -116,17 +124,19 @@ func indentation(value []byte) (added int) {
 }
 
 // show returns a value in one of its viewFormats, and how many of its bytes that covers.
-func (f format) show(value []byte) (text string, shown int) {
+func (f format) show(value []byte, whole bool) (text string, shown int) {
 	switch f {
 	case asJSON:
 		var indented bytes.Buffer
 		_ = json.Indent(&indented, value, "", "  ") // it is valid; unlike decoding, this keeps numbers and order
 		return indented.String(), len(value)
 	case asText:
-		value = head(value, maxTextBytes)
+		value = shownPart(value, maxTextBytes, whole)
 		return string(value), len(value)
 	}
-	value = value[:min(len(value), maxDumpBytes)]
+	if !whole {
+		value = value[:min(len(value), maxDumpBytes)]
+	}
 	return hex.Dump(value), len(value)
 }
 
@@ -172,15 +182,18 @@ func (f format) decode(text string) (value []byte, err error) {
 	return value, nil
 }
 
-// parseKey is the inverse of formatKey, so that any key can be typed. Plain text may follow a prefix that
-// needs its quotes, because forms fill in such a prefix for the user to continue.
+// parseKey is the inverse of formatKey, so that any key can be typed. Quotes around text that needs none
+// are part of the key. Plain text may follow a prefix that needs its quotes, because forms fill in such a
+// prefix for the user to continue.
 func parseKey(text string) string {
 	quoted, err := strconv.QuotedPrefix(text)
 	if err != nil || text[0] != '"' || !utf8.ValidString(text) {
 		return text
 	}
 	prefix, _ := strconv.Unquote(quoted) // QuotedPrefix has checked it
-	if rest := text[len(quoted):]; rest == "" || formatKey(prefix) == quoted {
+	rest := text[len(quoted):]
+	needsQuotes := formatKey(prefix) != prefix || strings.Contains(quoted, `\`)
+	if rest == "" && needsQuotes || formatKey(prefix) == quoted {
 		return prefix + rest
 	}
 	return text

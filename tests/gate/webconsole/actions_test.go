@@ -188,14 +188,45 @@ func TestCordonAndUncordon(t *testing.T) {
 		}
 		eventually(t, "n3 is safe to stop", func() bool { return b.open("/ui/nodes").text(".stop") == "Safe to stop" })
 		b.open("/ui/actions/cordon?node="+c.id(1)).wantText(".warning", "n3 is cordoned").form().submit().follow()
-		b.awaitJob().wantText("#jobs", "Failed", "no quorum")
+		b.awaitJob().wantText("#jobs", "Failed", "no quorum", "kvctl node cordon --force")
 
 		must(t, c.Servers[1].Stop())
 		time.Sleep(10 * time.Second)
-		b.open("/ui/nodes").wantText(".stop", "Not safe to stop")
+		b.open("/ui/nodes").wantText("#nodes .bad", "Not safe to stop")
 		b.open(uncordon).wantText("#command", "kvctl node uncordon n3").confirm()
 		if c.shardMap().Cordoned(n.ID) {
 			t.Error("the node is still cordoned")
+		}
+	})
+}
+
+// A browser can restore a field on the way back, and a user can type before the script has loaded.
+func TestUI5_AnActionNeverIgnoresItsField(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		for _, tc := range []struct{ target, field, typed, command string }{
+			{"/ui/actions/split?shard={shard}", "slot", "100", "--at 100"},
+			{"/ui/actions/cordon?node={n1}", "for", "12h", "--for 12h"},
+		} {
+			f := b.open(c.expand(tc.target)).form()
+			if f.fields[tc.field] == "" {
+				t.Errorf("the confirmation of %s does not send the field %s", tc.target, tc.field)
+			}
+			again := f.with(tc.field, tc.typed).submit().want(http.StatusConflict).wantText("#command", tc.command)
+			again.confirm().wantText("#jobs", tc.command)
+		}
+	})
+}
+
+func TestACordonCanBeExtended(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		c.cordon(2)
+		time.Sleep(5 * time.Second)
+		extend := b.open("/ui/nodes").link("Extend…")
+		b.open(extend+"&for=10m").wantText(".warning", "shortens")
+		b.open(extend+"&for=12h").wantText("h1", "Extend the cordon of n3").confirm()
+		n, _ := c.shardMap().Node(shardmap.NodeID(c.id(2)))
+		if left := time.Until(time.UnixMicro(int64(n.CordonedUntil))).Round(time.Minute); left != 12*time.Hour {
+			t.Errorf("the cordon ends in %v", left)
 		}
 	})
 }

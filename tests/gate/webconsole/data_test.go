@@ -119,7 +119,7 @@ func TestCreatingAndDeleting(t *testing.T) {
 
 func TestConflicts(t *testing.T) {
 	withNode(t, func(t *testing.T, b *browser) {
-		create := b.open("/ui/data/new").form().with("key", "k", "value", "\nmine\n")
+		create := b.open("/ui/data/edit?key=k").form().with("value", "\nmine\n")
 		b.put("k", "first")
 		edit, remove := b.open("/ui/data/edit?key=k").form().with("value", "\nmine\n"), b.open("/ui/data/delete?key=k").form()
 		b.put("k", "theirs")

@@ -21,7 +21,7 @@ func TestReplacingAKeyStoresTheTypedTTL(t *testing.T) {
 	withNode(t, func(t *testing.T, b *browser) {
 		for i, tc := range []struct{ typed, theirs, want string }{{"7d", "8s", "7 days"}, {"7d", "none", "7 days"}, {"", "8s", "–"}} {
 			key := fmt.Sprint("k", i)
-			create := b.open("/ui/data/new").form().with("key", key, "value", "mine", "ttl", tc.typed)
+			create := b.open("/ui/data/edit?key="+key).form().with("value", "mine", "ttl", tc.typed)
 			b.send("PUT", "/v1/kv/"+key+"?ttl="+tc.theirs, "theirs").want(http.StatusNoContent)
 			create.submit().want(http.StatusConflict).form().submit().follow()
 			time.Sleep(9 * time.Second)
@@ -78,9 +78,9 @@ func TestANewKeyGoesToTheDatabaseThatItsFormNames(t *testing.T) {
 		b.putIn(3, "k")
 		create := b.open("/ui/data/new?database=7").form().with("key", "k", "value", "mine")
 		create.with("database", "all").submit().want(http.StatusBadRequest)
-		create.with("database", "3").submit().want(http.StatusConflict).form().submit().follow().wantText("h1", "Database 3")
-		b.open("/ui/data/key?key=k&database=3").wantText("#value", "mine")
-		b.stored("k").want(http.StatusNotFound)
+		create.with("database", "3").submit().want(http.StatusConflict).form().with("key", "l").submit().follow().wantText("h1", "Database 3")
+		b.open("/ui/data/key?key=l&database=3").wantText("#value", "mine")
+		b.stored("l").want(http.StatusNotFound)
 	})
 }
 
@@ -125,6 +125,51 @@ func TestAMessageIsShownOnlyWhileItIsTrue(t *testing.T) {
 			if p := done.follow(); p.text(".good") != "" {
 				p.failf("want no message")
 			}
+		}
+	})
+}
+
+func TestFormsTakeDurationsAsPagesShowThem(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster, b *browser) {
+		b.put("k", "v")
+		set := func(ttl string) page { return b.open("/ui/data/ttl?key=k").form().with("ttl", ttl).submit() }
+		for _, shown := range []string{"10 min", "45 s", "1 min 30 s", "1 h 30 min", "1 day 12 h", "7 days", "1,095 days"} {
+			set(shown).follow().wantTTL(shown)
+		}
+		set("1h 30m").follow().wantTTL("1 h 30 min")
+		for _, ambiguous := range []string{"1 30", "1h 30", "1,5 h", "1 month"} {
+			set(ambiguous).want(http.StatusBadRequest).wantText(".bad", ambiguous)
+		}
+		set("99999d").want(http.StatusBadRequest).wantText(".bad", "36,500 days")
+		b.open(c.expand("/ui/actions/cordon?node={n1}&for=90+minutes")).wantText("#effect", "For 90 minutes").wantText("#command", "--for 90m")
+	})
+}
+
+func TestQuotesAreKeptUnlessTheNameNeedsThem(t *testing.T) {
+	withNode(t, func(t *testing.T, b *browser) {
+		for typed, key := range map[string]string{`"name"`: `"name"`, `""`: `""`, `"\x41\xFF"`: "A\xff", `" space"`: " space", `"\"q\""`: `"q"`} {
+			b.open("/ui/data/new").form().with("key", typed, "value", typed).submit().follow()
+			b.wantStored(key, typed)
+		}
+	})
+}
+
+func TestAReaderIsNotOfferedChanges(t *testing.T) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		c.withCertificate(nodetest.Root, 0).put("a/k", "v")
+		reader, editor := c.withToken("reader", 0), c.withToken("editor", 0)
+		for label, target := range map[string]string{
+			"Edit…": "/ui/data/key?key=a/k", "TTL…": "/ui/data/key?key=a/k", "Delete…": "/ui/data/key?key=a/k",
+			"Create…": "/ui/data/key?key=a/new", "New key…": "/ui/data",
+		} {
+			if p := reader.get(target); p.link(label) != "" {
+				p.failf("want no link %s", label)
+			}
+			form := editor.get(target).link(label)
+			if p := editor.open(form); len(p.all("#read-only")) > 0 {
+				p.failf("want no warning")
+			}
+			reader.open(form).wantText("#read-only", "None of your roles")
 		}
 	})
 }

@@ -1,7 +1,9 @@
 package webconsole
 
 import (
+	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -90,5 +92,62 @@ func TestAStreamOffersOnlyPagesWithEntries(t *testing.T) {
 		}
 		c.RunCommand(t, "stream", "xadd * f last")
 		b.get(b.open("/ui/data/key?key=stream").link("Next")).want(http.StatusOK).wantElements("f", "last")
+	})
+}
+
+func TestShowAllLeadsBackToItsElement(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster, b *browser) {
+		large := strings.Repeat("x", 70<<10)
+		c.command("list", "rpush", "first", large, "last")
+		p := b.open("/ui/data/key?key=list")
+		_, anchor, _ := strings.Cut(attribute(p.all(".element a")[0], "href"), "#")
+		if anchor == "" {
+			p.failf("want a link to the element")
+		}
+		b.open(p.link("Show all")).wantText("#"+anchor+" pre", large)
+	})
+}
+
+func TestALargeStringIsShownWholeOnRequest(t *testing.T) {
+	withNode(t, func(t *testing.T, b *browser) {
+		b.put("text", strings.Repeat("x", 300<<10)+"end")
+		p := b.open("/ui/data/key?key=text").wantText("#main", "edits values of up to 256 KiB")
+		b.open(p.link("Show all")).wantText("#value", "xend")
+
+		// A browser would replace the last byte.
+		b.put("mixed", strings.Repeat("x", 70<<10)+"\xff")
+		b.open(b.open("/ui/data/key?key=mixed").link("Show all")).wantText("#value", "00011800 ff")
+	})
+}
+
+func TestFieldsAreSortedAndCanBeFiltered(t *testing.T) {
+	withCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster, b *browser) {
+		for batch := range 6 {
+			var args []string
+			for i := range 500 {
+				args = append(args, fmt.Sprintf("f%04d", 500*batch+i), "v")
+			}
+			c.command("hash", "hset", args...)
+		}
+		fieldsOf := func(target string) (all []string) {
+			for target != "" {
+				p := b.open(target)
+				fields := slices.DeleteFunc(strings.Fields(p.text("#elements pre")), func(text string) bool { return text == "v" })
+				if !slices.IsSorted(fields) {
+					p.failf("want the fields in order")
+				}
+				all = append(all, fields...)
+				target = p.link("Next")
+			}
+			slices.Sort(all)
+			return slices.Compact(all)
+		}
+		for filter, want := range map[string]int{"": 3000, "f1": 1000, "999": 3, "none": 0} {
+			if got := len(fieldsOf("/ui/data/key?key=hash&filter=" + filter)); got != want {
+				t.Errorf("%d fields contain %q, want %d", got, filter, want)
+			}
+		}
+		b.open("/ui/data/key?key=hash&filter=999").wantElements("f0999", "v", "f1999", "v", "f2999", "v")
+		b.open("/ui/data/key?key=hash&filter="+url.QueryEscape(markup)).wantInert().wantText("#elements .empty", "No field")
 	})
 }

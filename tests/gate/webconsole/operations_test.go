@@ -35,8 +35,10 @@ func TestQuotasAreShownOnlyToWhoMayGrant(t *testing.T) {
 		c.Client(t, 0).MustPut(prefix+"k", "v")
 		time.Sleep(10 * time.Second)
 		c.withCertificate(nodetest.Root, 0).open("/ui/quotas").wantText("#quotas", prefix, "16 B of 10 B", "exceeded")
+		root := c.withCertificate(nodetest.Root, 0)
+		root.open(root.open("/ui/").link("Show the prefixes")).wantText("#quotas", prefix)
 		p := c.withToken("operator", 0).open("/ui/").wantText("main", "1 storage quota is exceeded")
-		if strings.Contains(p.text("main"), "secret") || strings.Contains(p.text("nav"), "Quotas") {
+		if strings.Contains(p.text("main"), "secret") || strings.Contains(p.body, "/ui/quotas") {
 			p.failf("want neither the prefix nor a link to the quotas")
 		}
 	})
@@ -125,5 +127,34 @@ func TestBackupsShowTheScheduleAndItsFailures(t *testing.T) {
 		must(t, c.Servers[2].Stop())
 		time.Sleep(5 * time.Second)
 		b.open("/ui/backups").wantText(".notice", "No scheduled backup runs").wantText("#schedule", location)
+	})
+}
+
+// The script shows each time element in the browser's zone.
+func TestTheEndOfACordonIsATimeOnEveryPage(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		until := c.cordon(2)
+		time.Sleep(5 * time.Second)
+		for _, target := range []string{"/ui/", "/ui/nodes", "/ui/events"} {
+			if p := b.open(target).wantText("time", until); strings.Count(p.text("#main"), until) != strings.Count(p.text("time"), until) {
+				p.failf("want %s only as a time", until)
+			}
+		}
+	})
+}
+
+func TestAFailedBackupStandsOutInTheEvents(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
+		must(t, c.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Minute.Microseconds()}))
+		time.Sleep(10 * time.Second)
+		objects, err := c.Bucket.List(t.Context(), "")
+		must(t, err)
+		for _, o := range objects {
+			must(t, c.Bucket.Delete(t.Context(), o.Name))
+		}
+		time.Sleep(70 * time.Second)
+		if p := b.open("/ui/events").wantText(".timeline", "backup-failed"); p.text(".timeline .bad .kind") != "backup-failed" {
+			p.failf("want only the failure to be marked")
+		}
 	})
 }

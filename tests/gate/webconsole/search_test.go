@@ -225,3 +225,15 @@ func TestUI8_NoWriterWaitsForAPageOfKeys(t *testing.T) {
 		}
 	})
 }
+
+func TestASearchForAWordSuggestsAPattern(t *testing.T) {
+	withNode(t, func(t *testing.T, b *browser) {
+		b.putAll("hay hay:needle:1")
+		for _, target := range []string{searchFor("needle"), "/ui/data?prefix=needle"} {
+			b.open(b.open(target).wantText(".empty", "*needle*").link("*needle*")).wantRows("hay:needle:1")
+		}
+		if p := b.open(searchFor("pin*")); len(p.all(".empty a")) > 0 {
+			p.failf("want no suggestion for a pattern")
+		}
+	})
+}
