@@ -92,6 +92,8 @@ type watchConfig struct {
 	untilNow       bool
 	maxBacklog     *int64
 	barrier        *Barrier
+
+	progressAtBarrier bool // see clienthooks.WithProgressAtBarrier
 }
 
 // check returns what is wrong with the options, or "".

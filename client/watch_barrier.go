@@ -115,7 +115,11 @@ func (w *watch) runRounds() {
 		if err == nil {
 			// Under the same lock, so that no Reset begins in between.
 			reached := make(chan struct{})
-			w.whenQueued(present, func() { w.pushLocked(delivery{reached: func() { close(reached) }}) })
+			marker := delivery{reached: func() { close(reached) }}
+			if w.progressAtBarrier {
+				marker.kind, marker.arc = Progress, w.span()
+			}
+			w.whenQueued(present, func() { w.pushLocked(marker) })
 			if !w.await(reached) {
 				return
 			}

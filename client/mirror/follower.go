@@ -11,6 +11,8 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/internal/clienterr"
 	"github.com/ringfort/ringfort/internal/backoff"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 // listBackoff spaces out the listings while attempts keep failing.
@@ -25,16 +27,19 @@ const minBacklog = 1 << 20
 
 // follower is the goroutine that keeps a mirror current.
 type follower struct {
-	client   *client.Client
-	keys     client.Keys
-	maxBytes int64
-	barrier  *client.Barrier
-	publish  func(state)
+	client    *client.Client
+	keys      client.Keys
+	slots     shardmap.Arc // in which the keys can lie
+	maxBytes  int64
+	piecewise bool
+	barrier   *client.Barrier
+	hurry     chan struct{} // a call of Sync waits for the draft
+	publish   func(state)
+	gaveUp    time.Time // when it was last too far behind
 
-	mu       sync.Mutex // held to publish while a monitor runs, which sets state.err
-	state    state
-	position client.Token // of state.snapshot
-	gaveUp   time.Time    // when it was last too far behind
+	mu    sync.Mutex
+	state state // a monitor changes it too
+	draft draft // only this goroutine changes it
 }
 
 // run returns the reason why the mirror cannot continue.
@@ -69,7 +74,7 @@ func temporary(err error) bool {
 	}
 	// A shard that has lost writes rejects a position from before the loss.
 	lostWrites := e.Kind == client.ErrInvalid && e.Op == "watch" && e.Shard != 0
-	return clienterr.IsOutage(err) || e.Kind == client.ErrCompacted || lostWrites
+	return clienterr.IsOutage(err) || isOutdated(err) || lostWrites
 }
 
 // onlyDemoted reports whether a cluster that has refused a listing may serve again. Its watches then wait.
@@ -85,7 +90,7 @@ func (f *follower) onlyDemoted(ctx context.Context, err error) bool {
 	return !errors.Is(err, client.ErrWrongCluster)
 }
 
-// pause waits, and meanwhile follows the shards that are available: a listing needs all of them.
+// pause waits, and meanwhile publishes the changes that need no check: a watch can work while listings fail.
 func (f *follower) pause(ctx context.Context, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -95,14 +100,14 @@ func (f *follower) pause(ctx context.Context, d time.Duration) {
 	<-ctx.Done()
 }
 
-// errResumed rejects a listing that was read from two snapshots of a shard, and so may have half of a
+// errResumed rejects a piecewise listing that was read from two snapshots of a shard, and so may have half of a
 // transaction.
 var errResumed = errors.New("the listing of the keys was interrupted")
 
 // list replaces the copy with the current keys.
 func (f *follower) list(ctx context.Context) error {
 	err := f.scan(ctx, client.ByKey())
-	if err == errResumed { // with many shards, a scan by key may resume even without a fault
+	if err == errResumed || errors.Is(err, client.ErrChanged) { // with many shards, a scan by key may resume even without a fault
 		err = f.scan(ctx, client.BySlot())
 	}
 	return err
@@ -112,7 +117,11 @@ func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
 	began := time.Now()
 	var next Snapshot
 	var report client.ScanReport
-	for item, err := range f.client.Scan(ctx, f.keys, order, client.Piecewise(), client.AnyType(), client.WithReport(&report)) {
+	opts := []client.ScanOption{order, client.AnyType(), client.WithReport(&report)}
+	if f.piecewise {
+		opts = append(opts, client.Piecewise())
+	}
+	for item, err := range f.client.Scan(ctx, f.keys, opts...) {
 		if err != nil {
 			return err
 		}
@@ -121,14 +130,17 @@ func (f *follower) scan(ctx context.Context, order client.ScanOption) error {
 			return err
 		}
 	}
-	if report.Resumed > 0 {
+	if f.piecewise && report.Resumed > 0 {
 		return errResumed
 	}
-	f.state, f.position = state{snapshot: next, loaded: true}, report.Token()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.draft = draft{snapshot: next, position: report.Token(), serial: f.draft.serial + 1}
+	f.state.loaded, f.state.err = true, nil
 	if time.Since(began) > maxLag {
 		f.state.err = ErrBehind
 	}
-	f.publish(f.state)
+	f.showLocked(f.draft)
 	return nil
 }
 
@@ -139,21 +151,17 @@ func (f *follower) followAndMonitor(ctx context.Context, listingTime time.Durati
 	var monitoring sync.WaitGroup
 	defer monitoring.Wait()
 	monitoring.Go(func() { stop(m.run(ctx)) })
-	stop(f.follow(ctx, m.note, client.WithStalls(), client.MaxBacklog(max(minBacklog, f.state.snapshot.bytes))))
+	stop(f.follow(ctx, m.note, client.WithStalls(), client.MaxBacklog(max(minBacklog, f.draft.snapshot.bytes))))
 	return context.Cause(ctx)
 }
 
 // follow applies changes until the watch fails, and passes each notification to note.
 func (f *follower) follow(ctx context.Context, note func(*client.Changes), opts ...client.WatchOption) error {
-	opts = append(opts, client.From(f.position), client.AnyType(), client.WithBarrier(f.barrier))
+	opts = append(opts, client.From(f.draft.position), client.AnyType(), client.WithBarrier(f.barrier),
+		clienthooks.WithProgressAtBarrier().(client.WatchOption))
 	for ch, err := range f.client.Watch(ctx, f.keys, opts...) {
-		if err == nil && ch.Kind == client.ChangeSet {
-			if err := f.apply(&ch); err != nil {
-				return err
-			}
-		}
-		if !ch.Token.IsZero() {
-			f.position = ch.Token
+		if err := f.apply(&ch); err != nil {
+			return err
 		}
 		if err != nil {
 			return err
@@ -163,20 +171,37 @@ func (f *follower) follow(ctx context.Context, note func(*client.Changes), opts 
 	panic("unreachable: a watch ends only with an error")
 }
 
-// apply publishes the changes of one write together.
+// apply advances the draft past a notification, and publishes it if it needs no check.
 func (f *follower) apply(ch *client.Changes) error {
-	next := f.state.snapshot
-	for _, e := range ch.Events {
-		next.apply(e, ch.Version)
+	next, changed := f.draft, ch.Kind == client.ChangeSet
+	if !ch.Token.IsZero() {
+		next.position = ch.Token
 	}
-	if err := f.checkSize(next); err != nil {
+	if changed {
+		next.serial++
+	}
+	for _, e := range ch.Events {
+		next.snapshot.apply(e, ch.Version)
+	}
+	if err := f.checkSize(next.snapshot); err != nil {
+		if f.needsCheck(ch) { // a delete in another shard may be on its way, so a listing has to decide
+			return fmt.Errorf("%w: %v", ErrBehind, err)
+		}
 		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.state.snapshot = next
-	f.publish(f.state)
+	f.draft = next
+	if changed && !f.needsCheck(ch) {
+		f.showLocked(next)
+	}
 	return nil
+}
+
+// needsCheck reports whether a change may lead to a state that never existed (WH11). It cannot if it
+// comes from a shard that has all the keys.
+func (f *follower) needsCheck(ch *client.Changes) bool {
+	return !f.piecewise && ch.Slots() != f.slots
 }
 
 func (f *follower) checkSize(s Snapshot) error {

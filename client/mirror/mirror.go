@@ -9,6 +9,8 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/client/internal/sentinel"
+	"github.com/ringfort/ringfort/internal/clienthooks"
+	"github.com/ringfort/ringfort/internal/wake"
 )
 
 var (
@@ -32,21 +34,29 @@ const DefaultMaxBytes = 256 << 20
 type Option func(*follower)
 
 // WithMaxBytes limits the size of the copy, counting each key, its value and 200 bytes of overhead. A
-// mirror that would exceed the limit stops with [ErrTooLarge]. A mirror holds a second copy while it
-// lists the keys again, and snapshots that you keep hold the values that have changed since.
+// mirror that would exceed the limit stops with [ErrTooLarge]. A mirror holds a further copy while it
+// lists the keys again, and at most one for changes that it holds back. Snapshots that you keep hold the
+// values that have changed since.
 func WithMaxBytes(n int64) Option { return func(f *follower) { f.maxBytes = n } }
+
+// Piecewise makes a mirror publish each change as it arrives. It then needs no checks, never delays a
+// writer, and keeps following the other shards while one is unavailable. Use it for keys that are
+// independent of each other: a snapshot shows different slots at different moments, and may have only
+// a part of a transaction that wrote several slots.
+func Piecewise() Option { return func(f *follower) { f.piecewise = true } }
 
 // Mirror is a local copy of a set of keys. It is safe for concurrent use.
 type Mirror struct {
-	state   atomic.Pointer[state]
-	cancel  context.CancelFunc
-	done    context.Context // ends when the mirror has stopped
-	barrier *client.Barrier
+	state    atomic.Pointer[state]
+	cancel   context.CancelFunc
+	done     context.Context // ends when the mirror has stopped
+	follower *follower
 }
 
 // state is what readers see. It is replaced, never modified.
 type state struct {
 	snapshot Snapshot
+	serial   uint64        // of the draft that it was
 	loaded   bool          // a listing has succeeded
 	err      error         // why the snapshot is not current
 	replaced chan struct{} // closed when there is a newer state
@@ -57,9 +67,13 @@ type state struct {
 func New(c *client.Client, keys client.Keys, opts ...Option) *Mirror {
 	ctx, cancel := context.WithCancel(context.Background())
 	done, stopped := context.WithCancel(context.Background())
-	m := &Mirror{cancel: cancel, done: done, barrier: c.NewBarrier()}
+	m := &Mirror{cancel: cancel, done: done}
 	m.state.Store(&state{err: ErrLoading, replaced: make(chan struct{})})
-	f := &follower{client: c, keys: keys, maxBytes: DefaultMaxBytes, barrier: m.barrier, publish: m.publish}
+	f := &follower{
+		client: c, keys: keys, slots: clienthooks.SlotsOf(keys), maxBytes: DefaultMaxBytes,
+		barrier: c.NewBarrier(), hurry: make(chan struct{}, 1), publish: m.publish,
+	}
+	m.follower = f
 	for _, opt := range opts {
 		opt(f)
 	}
@@ -85,7 +99,7 @@ func (m *Mirror) Close() {
 // Snapshot returns the current contents. It takes constant time and copies nothing.
 func (m *Mirror) Snapshot() Snapshot { return m.state.Load().snapshot }
 
-// Get is short for m.Snapshot().Get(key).
+// Get is short for m.Snapshot().Get(key). To read several keys at one moment, use one [Snapshot].
 func (m *Mirror) Get(key string) (client.Item, bool) { return m.Snapshot().Get(key) }
 
 // Err returns nil while the mirror is keeping up with all its keys. Otherwise it returns the reason why
@@ -119,7 +133,7 @@ func (m *Mirror) Sync(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.done, cancel)()
-	err := m.barrier.Wait(ctx)
+	err := m.awaitPresent(ctx)
 	switch stale := m.Err(); {
 	case err == nil:
 		return nil
@@ -129,6 +143,32 @@ func (m *Mirror) Sync(ctx context.Context) error {
 		return fmt.Errorf("sync the mirror: %w: %w", err, stale)
 	}
 	return fmt.Errorf("sync the mirror: %w", err)
+}
+
+var errHeldBack = errors.New("the writes have arrived, but no check has confirmed that they form one state")
+
+// awaitPresent waits until the draft has all acknowledged writes, and then until it is published.
+func (m *Mirror) awaitPresent(ctx context.Context) error {
+	f := m.follower
+	ctx, cancel := clienthooks.WithTimeout(ctx, f.client)
+	defer cancel()
+	if err := f.barrier.Wait(ctx); err != nil {
+		return err
+	}
+	wanted, _ := f.currentDraft()
+	for s := m.state.Load(); s.serial < wanted.serial; s = m.state.Load() {
+		wake.Up(f.hurry)
+		select {
+		case <-s.replaced:
+		case <-ctx.Done():
+			err := &client.Error{Op: "watch", Kind: client.ErrTimeout, Err: errHeldBack}
+			if errors.Is(ctx.Err(), context.Canceled) {
+				err.Kind = client.ErrCanceled
+			}
+			return err
+		}
+	}
+	return nil
 }
 
 // Update tells a loop over [Mirror.Updates] what has happened since its previous iteration.

@@ -182,6 +182,11 @@ func (c breakingConn) Read(p []byte) (int, error) {
 }
 
 func TestAnInterruptedListingDoesNotShowHalfOfATransaction(t *testing.T) {
+	t.Run("it keeps its moment", func(t *testing.T) { interruptListing(t, "1") })
+	t.Run("a piecewise one starts again", func(t *testing.T) { interruptListing(t, "2", Piecewise()) })
+}
+
+func interruptListing(t *testing.T, want string, opts ...Option) {
 	inBubble(t, func(f fixture) {
 		write := func(value string) error {
 			_, err := f.client.Batch(f.Context(), client.OpPut("p/{t}a", []byte(value)), client.OpPut("p/{t}z", []byte(value)))
@@ -203,11 +208,11 @@ func TestAnInterruptedListingDoesNotShowHalfOfATransaction(t *testing.T) {
 		m := New(f.server.Client(client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := f.server.Dial(ctx, address)
 			return breakingConn{conn, breakOnce}, err
-		})), client.Prefix("p/{t}"))
+		})), client.Prefix("p/{t}"), opts...)
 		defer m.Close()
 		f.must(nil, m.Wait(f.timeout()))
-		if all := contents(m.Snapshot()); all["p/{t}a"] != "2" || all["p/{t}z"] != "2" {
-			f.Errorf("the mirror has a=%s and z=%s, want 2 and 2", all["p/{t}a"], all["p/{t}z"])
+		if all := contents(m.Snapshot()); all["p/{t}a"] != want || all["p/{t}z"] != want {
+			f.Errorf("the mirror has a=%s and z=%s, want %s in both", all["p/{t}a"], all["p/{t}z"], want)
 		}
 	})
 }
@@ -283,10 +288,17 @@ func TestAResynchronizationShowsAsTheDifferences(t *testing.T) {
 }
 
 func TestAMirrorOutlastsALongOutage(t *testing.T) {
+	t.Run("one shard", func(t *testing.T) { outlastOutage(t, 1, "2") })
+	t.Run("several shards", func(t *testing.T) { outlastOutage(t, 6, "1") })
+	t.Run("piecewise", func(t *testing.T) { outlastOutage(t, 6, "2", Piecewise()) })
+}
+
+// outlastOutage takes the value that the mirror has while it can watch its keys, but not list them.
+func outlastOutage(t *testing.T, shards int, unlisted string, opts ...Option) {
 	inBubble(t, func(f fixture) {
 		f.put("p/a", "1")
 		watches := f.failAll(kvtest.Watch, client.ErrUnavailable)
-		m := f.start()
+		m := f.start(opts...)
 		f.must(nil, m.Wait(f.timeout()))
 		scans := f.failAll(kvtest.Scan, client.ErrUnavailable)
 		f.put("p/a", "2")
@@ -295,17 +307,17 @@ func TestAMirrorOutlastsALongOutage(t *testing.T) {
 			f.Fatalf("during the outage, the mirror has %q and the error %v", item.Value, m.Err())
 		}
 
-		// While it cannot list the keys, it follows the shards that it can watch.
+		// While it cannot list the keys, it publishes the changes that need no check.
 		watches.Lift()
 		time.Sleep(time.Minute)
-		if item, _ := m.Get("p/a"); string(item.Value) != "2" || m.Err() == nil {
+		if item, _ := m.Get("p/a"); string(item.Value) != unlisted || m.Err() == nil {
 			f.Fatalf("without a listing, the mirror has %q and the error %v", item.Value, m.Err())
 		}
 		scans.Lift()
 		f.must(nil, m.Wait(f.timeout()))
 		f.put("p/b", "1")
 		f.wantCurrent(m)
-	})
+	}, kvtest.WithShards(shards))
 }
 
 func TestWaitSaysWhyTheFirstListingFails(t *testing.T) {

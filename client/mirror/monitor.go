@@ -21,12 +21,14 @@ const (
 )
 
 // monitor decides whether the copy is current while one watch runs. It asks the cluster only when it
-// has a reason for doubt, so a healthy mirror costs nothing extra.
+// has a reason for doubt or a draft to confirm, so an idle mirror costs nothing extra.
 type monitor struct {
 	follower *follower
 	timeout  time.Duration
 	doubt    chan struct{}
-	lastLate time.Time // when a late change last raised a doubt; belongs to the caller of note
+	arrived  chan struct{} // a change has been held back
+	lastLate time.Time     // when a late change last raised a doubt; belongs to the caller of note
+	held     time.Duration // how long writers have waited since the last rest; belongs to run
 
 	mu      sync.Mutex
 	stalled stalls
@@ -34,7 +36,10 @@ type monitor struct {
 }
 
 func newMonitor(f *follower, listingTime time.Duration) *monitor {
-	m := &monitor{follower: f, timeout: max(minCatchUp, 2*listingTime), doubt: make(chan struct{}, 1), stalled: make(stalls)}
+	m := &monitor{
+		follower: f, timeout: max(minCatchUp, 2*listingTime), stalled: make(stalls),
+		doubt: make(chan struct{}, 1), arrived: make(chan struct{}, 1),
+	}
 	if f.state.err != nil {
 		wake.Up(m.doubt)
 	}
@@ -45,6 +50,9 @@ func newMonitor(f *follower, listingTime time.Duration) *monitor {
 func (m *monitor) note(ch *client.Changes) {
 	switch ch.Kind {
 	case client.ChangeSet:
+		if m.follower.needsCheck(ch) {
+			wake.Up(m.arrived)
+		}
 		if clienthooks.LooksLate(m.follower.client, ch.Version) && time.Since(m.lastLate) >= maxLag {
 			m.lastLate = time.Now()
 			wake.Up(m.doubt)
@@ -65,20 +73,26 @@ func (m *monitor) note(ch *client.Changes) {
 // run returns when ctx ends, or with the reason why the keys must be listed again.
 func (m *monitor) run(ctx context.Context) error {
 	for {
+		heldBack := false
 		select {
 		case <-m.doubt:
+		case <-m.arrived:
+			if _, heldBack = m.follower.currentDraft(); !heldBack {
+				continue
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		for began := time.Now(); ; {
-			err := m.check(ctx)
-			if err == nil {
-				break
-			}
+		began := time.Now()
+		for err := m.check(ctx); err != nil; err = m.check(ctx) {
 			if time.Since(began) >= m.timeout {
 				return err
 			}
 		}
+		if heldBack && m.follower.inOneShard(ctx) {
+			return errMerged
+		}
+		m.rest(ctx, time.Since(began))
 	}
 }
 
@@ -90,7 +104,7 @@ func (m *monitor) check(ctx context.Context) error {
 	m.mu.Unlock()
 	limited, cancel := context.WithTimeout(ctx, maxLag)
 	defer cancel()
-	err := m.follower.barrier.Wait(limited)
+	err := m.catchUp(limited)
 	if err != nil {
 		err = fmt.Errorf("%w: %v", ErrBehind, err)
 		<-limited.Done() // a refusal is not retried at once

@@ -46,6 +46,18 @@ var (
 	WithPatches func() any
 	// WithFlushes returns a client.WatchOption that asks for the flushes that do not name their keys.
 	WithFlushes func() any
+
+	// SlotsOf returns the slots in which some client.Keys can lie.
+	SlotsOf func(keys any) shardmap.Arc
+	// WithTimeout applies the timeout of a *client.Client, unless ctx has a deadline.
+	WithTimeout func(ctx context.Context, client any) (context.Context, context.CancelFunc)
+	// WithProgressAtBarrier returns a client.WatchOption with which the loop gets a Progress before its barrier is passed.
+	WithProgressAtBarrier func() any
+	// CheckUnchanged returns nil if some client.Keys are as they were at the position of a client.Token, and no
+	// transaction is about to write them. Otherwise it returns client.ErrChanged, client.ErrCompacted or a failure.
+	CheckUnchanged func(ctx context.Context, client, keys, position any) error
+	// Hold asks the nodes to delay new writes to some client.Keys. granted is also closed if the request fails.
+	Hold func(ctx context.Context, client, keys any) (granted <-chan struct{}, release func())
 )
 
 type actingUserKey struct{}

@@ -33,6 +33,18 @@ var history = []Mutant{
 		Suite: []string{"history-moves"},
 	},
 	{
+		Name:  "mirror-publishes-unchecked",
+		Bug:   "A mirror publishes the changes of several shards although a check has found that it lacks some (WH11).",
+		Edits: []Edit{{File: "client/mirror/moment.go", Old: "f.keys, d.position); err != nil {", New: "f.keys, d.position); err != nil && !isOutdated(err) {"}},
+		Suite: []string{"mirror"},
+	},
+	{
+		Name:  "mirror-publishes-each-part",
+		Bug:   "A mirror publishes each shard's part of a transaction when it arrives (WH11).",
+		Edits: []Edit{{File: "client/mirror/follower.go", Old: "if changed && !f.needsCheck(ch) {", New: "if changed {"}},
+		Suite: []string{"mirror"},
+	},
+	{
 		Name: "watch-resumes-one-late",
 		Bug:  "A watch that is taken up again begins one change too late (etcd#15220, #18089).",
 		Edits: []Edit{{

@@ -9,6 +9,7 @@ var stages = []Stage{
 	{Name: "sim", Package: "./tests/sim", Args: []string{"-sim.kind=random", "-sim.features=none", "-sim.n=60"}, Limit: 10 * time.Minute},
 	{Name: "damage", Package: "./tests/soak/damage", Limit: 5 * time.Minute},
 	{Name: "kvtest", Package: "./client/kvtest", Limit: 3 * time.Minute},
+	{Name: "mirror", Package: "./client/mirror", Args: []string{"-run=^TestWH11_"}, Limit: time.Minute},
 	{Name: "node", Package: "./node/membership/replicas", Also: []string{"./node/membership/maps", "./tests/gate/lifecycle"}, Args: []string{"-run=^TestN[0-9]"}, Limit: time.Minute},
 	{Name: "rules", Package: "./tests/gate/groups", Args: []string{"-run=^Test[A-Z]+[0-9]_"}, Limit: 5 * time.Minute,
 		Also: []string{"./raftstore/group/role", "./raftstore/group/reads", "./raftstore/group/writes", "./tests/gate/store", "./raftstore/storage", "./raftstore/snapshot/sources", "./raftstore/history/keeper"}},

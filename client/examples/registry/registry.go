@@ -19,9 +19,10 @@ func Announce(ctx context.Context, c *client.Client, service, address string) (*
 	return c.Register(ctx, prefixOf(service)+address, []byte(address), ttl)
 }
 
-// Discover starts a local copy of the instances of a service. The caller must close it.
+// Discover starts a local copy of the instances of a service. The caller must close it. The instances are
+// independent of each other, so the copy can keep following the other shards while one is unavailable.
 func Discover(c *client.Client, service string) *mirror.Mirror {
-	return mirror.New(c, client.Prefix(prefixOf(service)))
+	return mirror.New(c, client.Prefix(prefixOf(service)), mirror.Piecewise())
 }
 
 // Addresses returns the addresses in a snapshot of that copy, in order.
