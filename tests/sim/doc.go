@@ -85,6 +85,7 @@
 //   - delete-jobs: range deletes whose keys are rewritten; never with purges.
 //   - quotas: a tenant that keeps reaching its storage quota. It also has a lock, an ephemeral key and a
 //     read-through cache.
+//   - mirrors: the snapshots of package mirror, beside transfers and writes that depend on each other.
 //   - leader-leases: leader leases, with forced elections and drifting clocks.
 //   - spread-gets: gets that followers serve for busy leaders, beside expirations and transactions.
 //   - ports: registers and counters that gRPC, HTTP and Redis clients share.

@@ -30,6 +30,7 @@ var features = []feature{
 	{name: "leader-leases", add: addLeaderLeases},
 	{name: "delete-jobs", add: addDeleteJobs, excludes: "purges"}, // its check replays the history
 	{name: "quotas", add: addQuotas},
+	{name: "mirrors", add: addCopies},
 	{name: "ports", add: func(p *Plan, _ *rand.Rand) { p.addPortLoads(workload.PortNames()...) }},
 	{name: "scripts", add: addScripts, excludes: "ports"}, // both run the registers
 	{name: "pipelines", add: addPipelines},

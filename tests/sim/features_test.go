@@ -43,6 +43,11 @@ var coverage = []struct {
 			atLeast(1, "changes of settings", r.SettingChanges),
 			atLeast(1, "leadership transfers", r.Transfers))
 	}},
+	{"mirrors", 2, func(r Report, runs int) error { return atLeast(20*runs, "snapshots", r.Copies) }},
+	{"mirrors", 10, func(r Report, _ int) error {
+		return errors.Join(atLeast(1, "commits across shards", r.commits()), struck(r, fault.Isolate),
+			atLeast(1, "splits", r.Splits), atLeast(1, "merges", r.Merges))
+	}},
 	{"ports", 1, func(r Report, runs int) (err error) {
 		for _, port := range workload.Ports() {
 			activity := r.activity(port, workload.PortNames()...)

@@ -60,6 +60,8 @@ type Plan struct {
 	Purges bool
 	// DeleteJobs deletes ranges while they are written, see deleter.
 	DeleteJobs bool
+	// Copies checks the snapshots of package mirror, see copies.
+	Copies bool
 	// Quotas adds a writer that keeps reaching its storage quota, see tenant.
 	Quotas bool
 	// Namespaces have clients on the etcd port, see etcdLoads.

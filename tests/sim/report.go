@@ -29,6 +29,7 @@ type Report struct {
 	BankBackups                            int // those that had accounts of the cross-shard bank
 	SpanningWrites                         int // acknowledged transactions that wrote and had keys in several slots
 	Merges                                 int
+	Copies                                 int // snapshots of package mirror that were checked
 	Purges                                 int // of the history, completed among the faults
 	MergesRefused                          int // at the end, since clocks had been wrong
 	OffersRefused                          int // snapshots that nodes did not take on, in their last lives
@@ -140,6 +141,7 @@ func (r *Report) add(o Report) {
 	r.Splits += o.Splits
 	r.Purges += o.Purges
 	r.Merges += o.Merges
+	r.Copies += o.Copies
 	r.BankBackups += o.BankBackups
 	r.SpanningWrites += o.SpanningWrites
 	r.MergesRefused += o.MergesRefused

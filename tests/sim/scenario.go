@@ -64,6 +64,7 @@ type scenario struct {
 	consumers     *consumers
 	secrets       *secrets
 	deleter       *deleter
+	copies        *copies
 	tenant        *tenant
 	etcd          *etcdLoads
 	mirrors       mirrors
@@ -157,6 +158,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	s.consumers = &consumers{s: s}
 	s.secrets = &secrets{s: s}
 	s.deleter = &deleter{s: s}
+	s.copies = &copies{s: s}
 	s.tenant = &tenant{s: s}
 	s.etcd = &etcdLoads{s: s}
 	s.leased = &leasedReads{s: s}
@@ -198,6 +200,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 	err = errors.Join(err, s.mirrors.finish(well), s.upgrader.close(well))
 	ops := s.work.history.Ops()
 	report := s.report(ops)
+	err = errors.Join(err, s.copies.finish(well, &report))
 	err = errors.Join(err, s.loads.finish(well, &s.plan, s.quiet, &report), s.etcd.finish(well, &report))
 	err = errors.Join(err, s.owners.finish(well), s.consumers.finish(well, ops, &report), s.secrets.finish(well), s.leased.stale, s.spread.wrong)
 	return report, ops, errors.Join(err, s.comparer.differ, s.indexes.differ, errors.Join(s.cutter.errs...), checker.Join(checker.Register(ops), checker.Versions(ops), p.checkShards(ops)), report.loud())
@@ -261,7 +264,7 @@ func (s *scenario) startClients() (stop func(), err error) {
 		workers.Go(func() { s.cutter.count(cl, quit) })
 		workers.Go(func() { s.cutter.run(quit) })
 	}
-	if err := errors.Join(s.startMirrors(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit), s.tenant.start(quit), s.etcd.start()); err != nil {
+	if err := errors.Join(s.startMirrors(&workers, quit), s.copies.start(&workers, quit), s.startLoads(&workers, quit), s.deleter.start(quit), s.tenant.start(quit), s.etcd.start()); err != nil {
 		close(quit)
 		return nil, err
 	}

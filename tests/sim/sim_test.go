@@ -68,6 +68,7 @@ func TestRandomScenarios(t *testing.T) {
 			}
 		}
 	}
+	summarize(t, "%d snapshots of mirrors were checked", total.Copies)
 	summarize(t, "consumers received %d changes, and were compacted %d times", total.Consumed, total.Compacted)
 	if runs >= manyScenarios && (total.Consumed < total.Writes || total.Compacted == 0) {
 		t.Errorf("%d scenarios no longer cover both replays and compactions", runs)
