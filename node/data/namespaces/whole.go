@@ -74,15 +74,53 @@ func (n Namespace) collect(ctx context.Context, r *mvcc.Range) (all mvcc.Respons
 	return all, err
 }
 
-// Delete deletes a range of any size in one revision.
-func (n Namespace) Delete(ctx context.Context, r *mvcc.Delete) (mvcc.Response, error) {
+// Delete deletes a range of any size in one revision. If the previous values do not fit into the memory, it
+// deletes nothing.
+func (n Namespace) Delete(ctx context.Context, r *mvcc.Delete) (deleted mvcc.Response, err error) {
+	read := &mvcc.Range{Span: r.Span, CountOnly: !r.PrevKV}
+	if r.PrevKV && len(r.End) > 0 { // a single key takes one step, which returns its value
+		if deleted, err = n.Range(ctx, read); err != nil {
+			return mvcc.Response{}, err
+		}
+	}
 	res, err := n.Do(ctx, r)
 	if err != nil || !res.More {
 		return res, err
 	}
-	deleted, readErr := n.Range(ctx, &mvcc.Range{Span: r.Span, Revision: res.Revision - 1, CountOnly: !r.PrevKV})
+	read.Revision = res.Revision - 1
+	var readErr error
+	if deleted.Revision != read.Revision { // it was not read, or other writes came between
+		deleted, readErr = n.readDeleted(ctx, read, deleted.Size())
+	}
 	deleted.Revision = res.Revision
-	return deleted, n.inDoubt(errors.Join(readErr, n.finish(ctx)))
+	return deleted, n.inDoubt(errors.Join(readErr, despiteOverload(ctx, n.finish)))
+}
+
+// readDeleted reads what a deletion that has begun removes. It is too late to refuse what exceeds the reserved bytes.
+func (n Namespace) readDeleted(ctx context.Context, r *mvcc.Range, reserved int) (res mvcc.Response, err error) {
+	memory := n.Memory
+	n.Memory = nil
+	err = despiteOverload(ctx, func(ctx context.Context) (err error) {
+		res, err = n.Range(ctx, r)
+		return err
+	})
+	if memory != nil {
+		memory.Adjust(max(res.Size()-reserved, 0))
+	}
+	return res, err
+}
+
+// overloadAttempts makes a deletion that has begun wait for about a minute. The executor retries within each.
+const overloadAttempts = 12
+
+// despiteOverload repeats the rest of a deletion while the node has no room for it.
+func despiteOverload(ctx context.Context, work func(context.Context) error) error {
+	for attempt := 1; ; attempt++ {
+		err := work(ctx)
+		if kverr.KindOf(err) != kverr.Overloaded || attempt == overloadAttempts || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // Revoke revokes a lease with any number of keys.
@@ -91,7 +129,7 @@ func (n Namespace) Revoke(ctx context.Context, id int64) (mvcc.Response, error) 
 	if err != nil || !res.More {
 		return res, err
 	}
-	return mvcc.Response{Revision: res.Revision}, n.inDoubt(n.finish(ctx))
+	return mvcc.Response{Revision: res.Revision}, n.inDoubt(despiteOverload(ctx, n.finish))
 }
 
 // inDoubt describes an error that follows the start of a deletion, which the next write would finish.

@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/ringfort/ringfort/node/config"
 	"github.com/ringfort/ringfort/node/nodetest"
@@ -92,6 +94,31 @@ func TestASortedRangeNeedsMemoryOnlyForItsResult(t *testing.T) {
 		}
 		if _, err := c.all(t, 0); err == nil {
 			t.Error("all keys fit into the client memory, so the test shows nothing")
+		}
+	})
+}
+
+func TestADeletionReturnsThePreviousValuesOrDeletesNothing(t *testing.T) {
+	small := nodetest.Options{Nodes: 1, Shards: 1, Configure: func(_ int, c *config.Config) { c.MaxClientMemory = 64 << 20 }}
+	withCluster(t, small, func(t *testing.T, cluster *nodetest.Cluster) {
+		c := newCaller(t, cluster, 0)
+		for i := range 18 {
+			c.put(t, fmt.Sprintf("k%02d", i), string(make([]byte, 1<<20)))
+		}
+		all := &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true}
+		if _, err := c.DeleteRange(t.Context(), all); status.Code(err) != codes.InvalidArgument {
+			t.Errorf("a deletion that exceeds the memory gets %v", err)
+		}
+		newWeb(t, cluster).expect(400, `{"code":3,"message":"ringfort: the request needs more`, "POST /v3/kv/deleterange", `{"key":"aw==","range_end":"bA==","prev_kv":true}`)
+		txn := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: all}}}}
+		if _, err := c.Txn(t.Context(), txn); status.Code(err) != codes.InvalidArgument {
+			t.Errorf("a transaction with that deletion gets %v", err)
+		}
+		for _, end := range []string{"k09", "l"} {
+			res := must(c.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte(end), PrevKv: true}))
+			if res.Deleted != 9 || len(res.PrevKvs) != 9 || len(res.PrevKvs[8].Value) != 1<<20 {
+				t.Errorf("up to %s, %d keys are deleted, and %d returned", end, res.Deleted, len(res.PrevKvs))
+			}
 		}
 	})
 }
