@@ -46,7 +46,7 @@ func (n *Node) replicaClient() replicas.Client {
 }
 
 // buildMembership builds what makes the node a part of its cluster: its map, replicas, entry and users.
-func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
+func (n *Node) buildMembership(s *services, seeds *membership.Seeds, etcdAddress string) {
 	n.syncer = maps.NewSyncer(maps.Options{
 		Self: n.self, Dir: n.dir, Maps: n.maps, Access: n.table, Gossip: n.gossip, Pool: n.pool, Addresses: n.addresses, Logger: n.log,
 	})
@@ -65,7 +65,7 @@ func (n *Node) buildMembership(s *services, seeds *membership.Seeds) {
 		Self: n.self, NewestLevel: n.deps.NewestLevel, Identifies: n.cfg.Identifies(), Dir: n.dir, Maps: n.maps, Syncer: n.syncer,
 		Replicas: n.local, Registrar: registrar, Seeds: seeds, Gossip: n.gossip, Pool: n.pool, Addresses: n.addresses, Network: n.network,
 		Random: n.deps.Random, Logger: n.log, Catalog: n.replicas.Catalog, Changed: n.changed, Fail: n.fail,
-		Copysets: n.cfg.Copysets != placement.NoCopysets,
+		Copysets: n.cfg.Copysets != placement.NoCopysets, EtcdAddress: etcdAddress,
 	})
 	n.closers.reserve("formation").close = func(grace context.Context) error {
 		n.agent.Close(grace) // before the store, since peers may still ask it to create a replica

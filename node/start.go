@@ -69,7 +69,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	gossiping.close = n.closeGossip
 
 	s := new(services)
-	n.buildMembership(s, seeds)
+	n.buildMembership(s, seeds, listeners.EtcdAddress())
 	if err := n.buildPorts(s, listeners); err != nil {
 		return err
 	}

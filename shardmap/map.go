@@ -114,6 +114,8 @@ type Node struct {
 	// CordonedUntil is when the node's cordon expires, in microseconds of the system shard's time, or 0
 	// without one. The controller clears it at that time.
 	CordonedUntil uint64
+	// EtcdAddress is the host:port at which etcd clients reach it, or empty without that port.
+	EtcdAddress string
 }
 
 // Cordoned reports whether leaders and new replicas are kept off the node for its maintenance.

@@ -299,7 +299,7 @@ etcd-nodejs: ## type-check a program with the npm package etcd3, and run it thro
 	$(ETCDTEST) -run TestNodeJS
 
 .PHONY: etcd-patroni
-etcd-patroni: linux-only ## run Patroni through kills and a failover; needs Debian's patroni, python3-etcd and postgresql
+etcd-patroni: linux-only ## run Patroni through kills, a failover and a partition; needs Debian's patroni, python3-etcd and postgresql
 	$(ETCDTEST) -run TestPatroni
 
 ##@ The web console and the examples

@@ -104,7 +104,7 @@ func MapFromProto(pb *kvv1.ShardMap) (*shardmap.Map, error) {
 func NodeToProto(n shardmap.Node) *kvv1.NodeInfo {
 	return &kvv1.NodeInfo{
 		Id: string(n.ID), Name: n.Name, Address: n.Address, Zone: n.Zone, GossipAddress: n.Gossip,
-		Draining: n.Draining, CordonedUntilUs: n.CordonedUntil,
+		Draining: n.Draining, CordonedUntilUs: n.CordonedUntil, EtcdAddress: n.EtcdAddress,
 	}
 }
 
@@ -117,6 +117,7 @@ func NodeFromProto(pb *kvv1.NodeInfo) (shardmap.Node, error) {
 	}
 	for _, field := range []struct{ name, text string }{
 		{"name", pb.GetName()}, {"address", pb.GetAddress()}, {"zone", pb.GetZone()}, {"gossip address", pb.GetGossipAddress()},
+		{"etcd address", pb.GetEtcdAddress()},
 	} {
 		if err := checkText(field.name, field.text); err != nil {
 			return shardmap.Node{}, kverr.New(kverr.Invalid, "node %s: %w", id.Short(), err)
@@ -124,7 +125,7 @@ func NodeFromProto(pb *kvv1.NodeInfo) (shardmap.Node, error) {
 	}
 	return shardmap.Node{
 		ID: id, Name: pb.GetName(), Address: pb.GetAddress(), Gossip: pb.GetGossipAddress(), Zone: pb.GetZone(),
-		Draining: pb.GetDraining(), CordonedUntil: pb.GetCordonedUntilUs(),
+		Draining: pb.GetDraining(), CordonedUntil: pb.GetCordonedUntilUs(), EtcdAddress: pb.GetEtcdAddress(),
 	}, nil
 }
 

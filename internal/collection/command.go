@@ -57,6 +57,8 @@ type Command struct {
 	Expect []byte
 	// Rules is not encoded. Whoever runs the command sets it, from the log entry or to NewestRules.
 	Rules Rules
+	// RaftTerm is not encoded. It is that of the log entry, or 0 if the entry's rules give namespaces no terms.
+	RaftTerm uint64
 	// Patient is not encoded either. It lets a read that holds up no shard walk far before ErrUnindexed.
 	Patient bool
 	// Replaced is not encoded. It is the head that was deleted for a patch with Replace, if any.

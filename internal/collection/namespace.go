@@ -28,10 +28,15 @@ func NamespaceCommand(request mvcc.Request) *Command {
 // NamespaceResponse returns the response in an encoded reply, which it aliases, or an mvcc.Refusal.
 func NamespaceResponse(encoded []byte) (mvcc.Response, error) {
 	reply, err := DecodeReply(encoded)
+	reply, term := cutTerm(reply)
 	if err != nil || reply.Kind != KindBulk {
 		return mvcc.Response{}, ErrMalformed
 	}
-	return mvcc.DecodeResponse(reply.Text)
+	res, err := mvcc.DecodeResponse(reply.Text)
+	if err == nil {
+		res.Term = term
+	}
+	return res, err
 }
 
 // NamespaceState returns the state in the head of a namespace, and otherwise the zero value.
@@ -65,14 +70,15 @@ func runRequest(r *run, args [][]byte) Reply {
 	state := before
 	outcome := mvcc.Run(&state, namespaceRecords{r, true}, request, int64(r.now))
 	if state == before && !r.changed {
-		return bulk(outcome)
+		return r.withTerm(outcome)
 	}
 	if !exists {
 		r.create(Namespace)
 	}
 	r.head.setState(&state)
 	r.note(r.head.stateElement())
-	return bulk(outcome)
+	r.advanceTerm(before.Copied)
+	return r.withTerm(outcome)
 }
 
 func (s *Spec) hasEffect(effect mvcc.Effect) bool {

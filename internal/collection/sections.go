@@ -11,6 +11,7 @@ const (
 	sectionTrims
 	sectionGroups
 	sectionNamespace
+	sectionTerm
 	sectionCount
 )
 

@@ -17,6 +17,8 @@
 //   - NS4 A namespace that may have lost writes serves nothing until it has a revision above all that it
 //     can have given out, and has compacted the earlier ones.
 //   - NS5 A purge changes no response but the size.
+//   - NS6 The term of a namespace rises with the first write of each leader, and after a loss of writes. It
+//     never falls, not even for a new namespace of the same name. Package collection keeps it.
 //
 // The package does no I/O of its own and starts no goroutines.
 package mvcc

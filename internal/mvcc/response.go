@@ -35,6 +35,8 @@ type Response struct {
 	Compacted int64
 	Leases    []Lease
 	State     *State
+	// Term is not encoded. Package collection sets it, unless the namespace has none yet (NS6).
+	Term int64
 }
 
 func (r *Response) code(c *codec) {

@@ -38,9 +38,10 @@ type Gossip interface {
 // Options configure an Agent.
 type Options struct {
 	Self        shardmap.Node
-	NewestLevel int  // the highest cluster version that this node supports
-	Identifies  bool // every client needs a certificate or a token
-	Copysets    bool // a cluster that this node forms uses them
+	EtcdAddress string // it is added to the entry of Self
+	NewestLevel int    // the highest cluster version that this node supports
+	Identifies  bool   // every client needs a certificate or a token
+	Copysets    bool   // a cluster that this node forms uses them
 	Dir         *identity.Dir
 	Maps        *maps.Holder
 	Syncer      *maps.Syncer

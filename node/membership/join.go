@@ -9,6 +9,7 @@ import (
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/internal/backoff"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/node/membership/migrate"
 	"github.com/ringfort/ringfort/node/peers"
@@ -98,7 +99,7 @@ func (a *Agent) register(ctx context.Context, last *time.Time) bool {
 	if m == nil {
 		return true // the map's arrival comes back here
 	}
-	if entry, ok := m.Node(a.o.Self.ID); ok && isEntryOf(entry, a.o.Self) {
+	if entry, ok := m.Node(a.o.Self.ID); ok && isEntryOf(entry, a.ownEntry()) {
 		a.removed.Store(false)
 		return true
 	}
@@ -119,6 +120,15 @@ func (a *Agent) register(ctx context.Context, last *time.Time) bool {
 	*last = time.Now()
 	a.takeMap(resp)
 	return false // until the map has the entry
+}
+
+// ownEntry returns what the map should say of this node. An older leader would drop the etcd address.
+func (a *Agent) ownEntry() shardmap.Node {
+	self := a.o.Self
+	if feature.EtcdAddresses.EnabledAt(a.o.Maps.Map().Level()) {
+		self.EtcdAddress = a.o.EtcdAddress
+	}
+	return self
 }
 
 // isEntryOf reports whether the map has of a node what that says of itself. Whether it is
@@ -175,7 +185,7 @@ func (a *Agent) joinThroughSeed(ctx context.Context) {
 }
 
 func (a *Agent) joinRequest() *peerv1.JoinRequest {
-	return &peerv1.JoinRequest{Format: peerFormat, ClusterId: a.o.Dir.ClusterID(), Node: wire.NodeToProto(a.o.Self), NewestLevel: uint32(a.o.NewestLevel)}
+	return &peerv1.JoinRequest{Format: peerFormat, ClusterId: a.o.Dir.ClusterID(), Node: wire.NodeToProto(a.ownEntry()), NewestLevel: uint32(a.o.NewestLevel)}
 }
 
 func (a *Agent) takeMap(resp *peerv1.JoinResponse) {

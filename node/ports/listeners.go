@@ -90,6 +90,9 @@ func Listen(o ListenOptions) (*Listeners, error) {
 	return ls, nil
 }
 
+// EtcdAddress returns the address at which etcd clients reach this node, or "" without that port.
+func (ls *Listeners) EtcdAddress() string { return ls.etcdAddress }
+
 // Close closes the listeners of a node that could not start.
 func (ls *Listeners) Close() (err error) {
 	for _, l := range ls.byName {

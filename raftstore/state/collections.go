@@ -168,6 +168,9 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 		return reply, false, err
 	}
 	cmd.Rules = collection.Rules(min(d.rules, Rules6))
+	if d.rules >= Rules10 {
+		cmd.RaftTerm = d.m.position.Term
+	}
 	replaces := t.exists && cmd.Replaces()
 	if replaces {
 		cmd.Replaced = t.head

@@ -73,6 +73,7 @@ func TestDiffRandomRequests(t *testing.T) {
 	}
 	replicas := 1 + 2*(*seed%2) // With one, the node may have to forward even serializable reads.
 	c := startCluster(t, "etcd-diff", "--shards=1", fmt.Sprint("--replication-factor=", replicas))
+	c.Kvctl("namespace", "create", "default").Wants(t, "created") // An absent namespace has no term.
 	t.Log("seed", *seed)
 	wanted := runAhead(t, etcddiff.Run(t.Context(), startEtcd(t), *seed))
 	calls, refusals := map[string]int{}, map[string]int{}

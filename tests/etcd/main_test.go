@@ -30,7 +30,9 @@ func startCluster(t *testing.T, target string, initFlags ...string) *harness.Sup
 	if !*enabled {
 		t.Skipf("make %s runs this test", target)
 	}
-	c := harness.Supervise(t, harness.Config{Dir: t.TempDir(), FirstPort: *firstPort, Nodes: 3, Etcd: true, Init: initFlags})
+	c := harness.Supervise(t, harness.Config{
+		Dir: t.TempDir(), FirstPort: *firstPort, Nodes: 3, Etcd: true, Init: initFlags, Flags: []string{"--fault-injection"},
+	})
 	c.Eventually("the cluster is healthy", timeout, c.Healthy)
 	return c
 }

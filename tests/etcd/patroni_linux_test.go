@@ -21,7 +21,7 @@ const leaderTTL = 20 * time.Second
 const patroniConfig = `
 scope: test
 name: %[1]s
-etcd3: {hosts: "%[2]s"}
+etcd3: {%[2]s}
 restapi: {listen: "127.0.0.1:%[3]d", connect_address: "127.0.0.1:%[3]d"}
 bootstrap:
   dcs: {ttl: %[7]v, loop_wait: 2, retry_timeout: 9}
@@ -43,7 +43,8 @@ type member struct {
 	port     int
 }
 
-func startMember(c *harness.Supervised, index int) *member {
+// startMember takes the settings for etcd.
+func startMember(c *harness.Supervised, index int, etcd string) *member {
 	t := c.T
 	bins, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if len(bins) == 0 {
@@ -53,7 +54,7 @@ func startMember(c *harness.Supervised, index int) *member {
 	harness.Check(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	m := &member{newProcess(t, "patroni", "patroni.yml"), dir, filepath.Dir(bins[0]), otherPort(2 * index)}
-	config := fmt.Sprintf(patroniConfig, fmt.Sprint("pg", index), c.EtcdAddresses(""), m.port+1, m.port, dir, m.bin, leaderTTL.Seconds())
+	config := fmt.Sprintf(patroniConfig, fmt.Sprint("pg", index), etcd, m.port+1, m.port, dir, m.bin, leaderTTL.Seconds())
 	harness.Check(t, os.WriteFile(filepath.Join(dir, "patroni.yml"), []byte(config), 0o644))
 	m.Dir = dir
 	if os.Getuid() == 0 { // PostgreSQL refuses to run as root.
@@ -93,9 +94,13 @@ func (m *member) awaitSQL(query, want string) {
 	})
 }
 
+func (m *member) tryPatronictl(args ...string) harness.Result {
+	return harness.Start(exec.Command("patronictl", append([]string{"-c", filepath.Join(m.dir, "patroni.yml")}, args...)...), m.Env).Wait()
+}
+
 func (m *member) patronictl(args ...string) harness.Result {
 	m.t.Helper()
-	r := harness.Start(exec.Command("patronictl", append([]string{"-c", filepath.Join(m.dir, "patroni.yml")}, args...)...), m.Env).Wait()
+	r := m.tryPatronictl(args...)
 	if r.Code != 0 {
 		m.t.Fatal(r)
 	}
@@ -104,10 +109,11 @@ func (m *member) patronictl(args ...string) harness.Result {
 
 func TestPatroni(t *testing.T) {
 	c := startCluster(t, "etcd-patroni")
-	primary := startMember(c, 0)
+	hosts := fmt.Sprintf("hosts: %q", c.EtcdAddresses(""))
+	primary := startMember(c, 0, hosts)
 	primary.await("the leader with the lock")
 	primary.awaitSQL("create table rows as select 1 as n; select count(*) from rows", "1")
-	replica := startMember(c, 1)
+	replica := startMember(c, 1, hosts)
 	replica.awaitSQL("select count(*) from rows", "1")
 
 	t.Log("both members follow a change of their settings while each node is dead")

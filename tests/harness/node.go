@@ -16,6 +16,7 @@ type Node struct {
 	Name    string
 	Dir     string // its data directory is in there
 	Address string // of its gRPC listener
+	Gossip  string // of its gossip listener
 	Admin   string // of its admin listener
 	Redis   string // of its plain Redis port, if it has one
 	HTTP    string // of its HTTP API, if it has one

@@ -78,7 +78,7 @@ func (c *Supervised) Add() {
 func (c *Supervised) newNode(i int) *Node {
 	address := func(plus int) string { return fmt.Sprintf("127.0.0.1:%d", c.cfg.FirstPort+plus+i) }
 	name := fmt.Sprintf("n%d", i+1)
-	n := &Node{Name: name, Dir: filepath.Join(c.cfg.Dir, name), Address: address(0), Admin: address(20),
+	n := &Node{Name: name, Dir: filepath.Join(c.cfg.Dir, name), Address: address(0), Gossip: address(10), Admin: address(20),
 		t: c.T, binary: Program(c.T, "kvnode"), log: filepath.Join(c.cfg.Dir, name+".log")}
 	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
 		c.T.Fatal(err)
@@ -87,7 +87,7 @@ func (c *Supervised) newNode(i int) *Node {
 		c.cfg.Prepare(i, n.Dir)
 	}
 	n.args = append([]string{"--name", name, "--data-dir", n.Data(), "--listen", n.Address,
-		"--gossip-listen", address(10), "--admin-listen", n.Admin}, c.cfg.Flags...)
+		"--gossip-listen", n.Gossip, "--admin-listen", n.Admin}, c.cfg.Flags...)
 	if c.cfg.Kvnode != "" {
 		n.binary = c.cfg.Kvnode
 	}

@@ -5616,8 +5616,10 @@ type NodeInfo struct {
 	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	// When its cordon expires, in the time of the system shard; 0 if it is not cordoned.
 	CordonedUntilUs uint64 `protobuf:"varint,45,opt,name=cordoned_until_us,json=cordonedUntilUs,proto3" json:"cordoned_until_us,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Where etcd clients reach it; empty without that port.
+	EtcdAddress   string `protobuf:"bytes,46,opt,name=etcd_address,json=etcdAddress,proto3" json:"etcd_address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -5711,6 +5713,13 @@ func (x *NodeInfo) GetCordonedUntilUs() uint64 {
 		return x.CordonedUntilUs
 	}
 	return 0
+}
+
+func (x *NodeInfo) GetEtcdAddress() string {
+	if x != nil {
+		return x.EtcdAddress
+	}
+	return ""
 }
 
 // ShardMap indexes all records; its epoch is the version of its last change.
@@ -6515,7 +6524,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"LeaderHint\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x17\n" +
-	"\anode_id\x18\x03 \x01(\tR\x06nodeId\"\x8a\x02\n" +
+	"\anode_id\x18\x03 \x01(\tR\x06nodeId\"\xad\x02\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -6526,7 +6535,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"may_return\x18\a \x01(\bR\tmayReturn\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12*\n" +
-	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUsJ\x04\b\t\x10\x10\"\xe5\x03\n" +
+	"\x11cordoned_until_us\x18- \x01(\x04R\x0fcordonedUntilUs\x12!\n" +
+	"\fetcd_address\x18. \x01(\tR\vetcdAddressJ\x04\b\t\x10\x10\"\xe5\x03\n" +
 	"\bShardMap\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +

@@ -87,7 +87,9 @@ type CheckLeasesResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision int64                  `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	// In the order of the request.
-	Leases        []*EtcdLeaseTime `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	Leases []*EtcdLeaseTime `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	// The term of the namespace, or 0 if it has none yet.
+	Term          int64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +136,13 @@ func (x *CheckLeasesResponse) GetLeases() []*EtcdLeaseTime {
 		return x.Leases
 	}
 	return nil
+}
+
+func (x *CheckLeasesResponse) GetTerm() int64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
 }
 
 type EtcdLeaseTime struct {
@@ -204,10 +213,11 @@ const file_peer_v1_etcdleases_proto_rawDesc = "" +
 	"\x12CheckLeasesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\x03R\x03ids\x12\x14\n" +
-	"\x05renew\x18\x03 \x01(\bR\x05renew\"a\n" +
+	"\x05renew\x18\x03 \x01(\bR\x05renew\"u\n" +
 	"\x13CheckLeasesResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.peer.v1.EtcdLeaseTimeR\x06leases\"q\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.peer.v1.EtcdLeaseTimeR\x06leases\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x03R\x04term\"q\n" +
 	"\rEtcdLeaseTime\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12'\n" +
 	"\x0fgranted_seconds\x18\x02 \x01(\x03R\x0egrantedSeconds\x12!\n" +

@@ -39,6 +39,7 @@ type Client struct {
 // local is what this node keeps for one namespace.
 type local struct {
 	shown atomic.Int64 // the highest revision that this client has received
+	term  atomic.Int64 // see Namespace.Term
 	share *semaphore.Weighted
 }
 
@@ -65,7 +66,7 @@ type Namespace struct {
 	name   string
 	key    []byte
 
-	// Serializable lets any replica answer a read from what it has applied.
+	// Serializable lets any replica answer a read that has recently been up to date.
 	Serializable bool
 	// Spread lets a follower on this node answer a linearizable read, after it has asked its leader.
 	Spread bool
@@ -138,9 +139,7 @@ func (n Namespace) execute(ctx context.Context, r mvcc.Request) (mvcc.Response, 
 	op := &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_COLLECTION, Key: n.key, Value: collection.NamespaceCommand(r).Encode()}
 	if r.Effect() == mvcc.Reads {
 		op.Kind = kvv1.OperationKind_OPERATION_KIND_GET
-		if n.Serializable {
-			op.Level = kvv1.ReadLevel_READ_LEVEL_ANY
-		}
+		n.setLevel(op, r)
 	}
 	if r.Effect() == mvcc.Adds {
 		release, err := n.awaitShare(ctx, len(op.Value))

@@ -182,7 +182,7 @@ func (w *Writer) propose(t *role.Leadership, calls []*writeCall, bytes int, tick
 	entry := state.Entry{
 		ShardTime: stamp,
 		Term:      t.Term,
-		Rules:     state.NewestRules,
+		Rules:     state.RulesAt(w.shared.Engine.ClusterVersion()),
 		Proposal: state.ProposalID{
 			Replica: uint64(w.applied.ID()), Nonce: w.shared.Nonce, Counter: w.shared.proposalCount.Add(1),
 		},

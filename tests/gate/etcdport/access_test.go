@@ -122,7 +122,7 @@ func TestTheIdentitySelectsTheNamespace(t *testing.T) {
 func TestTheGatewayHasTheIdentityOfItsCaller(t *testing.T) {
 	withSecured(t, func(t *testing.T, c secured) {
 		c.as("tenant").put(t, "k", "v")
-		const found = `{"header":{"revision":"2","raft_term":"1"},"kvs"`
+		const found = `{"header":{"revision":"2"},"kvs"`
 		newSecureWeb(t, c, "tenant").expect(200, found, "POST /v3/kv/range", `{"key":"aw=="}`)
 		anonymous := newSecureWeb(t, c, "")
 		anonymous.expect(200, found, "POST /v3/kv/range", `{"key":"aw=="}`, "Authorization", c.Tokens["tenant"])

@@ -6,12 +6,14 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/nodetest"
 	"github.com/ringfort/ringfort/tests/etcddiff"
 )
 
 func TestRandomRequestsHaveTheOutcomesRecordedFromEtcd(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Shards: 1, WrapDisk: nodetest.BenchmarkDisk}, func(t *testing.T, c *nodetest.Cluster) {
+		c.Servers[0].Namespace(t, "default").Must(&mvcc.Create{}) // an absent namespace has no term
 		transport := &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) }}
 		defer transport.CloseIdleConnections()
 		server := etcddiff.Server{Conn: newCaller(t, c, 0).conn, HTTP: &http.Client{Transport: transport}, URL: "http://" + addressOf(c.Servers[0].Name)}

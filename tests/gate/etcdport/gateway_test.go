@@ -43,9 +43,9 @@ func (w web) open(request string, body io.Reader, headers ...string) *http.Respo
 	return res
 }
 
-var webIDs = regexp.MustCompile(`"cluster_id":"\d+","member_id":"\d+",`)
+var webIDs = regexp.MustCompile(`"cluster_id":"\d+","member_id":"\d+",|,"raft_term":"\d+"`)
 
-// expect checks the status and the beginning of the body, which is compared without IDs.
+// expect checks the status and the beginning of the body, which is compared without IDs and the term.
 func (w web) expect(code int, want, request, body string, headers ...string) {
 	w.t.Helper()
 	res := w.open(request, strings.NewReader(body), headers...)
@@ -61,7 +61,7 @@ func withWeb(t *testing.T, test func(*testing.T, web)) {
 
 func TestTheGatewayAndTheProbesHaveTheFormsOfEtcd(t *testing.T) {
 	withWeb(t, func(t *testing.T, w web) {
-		const header = `{"header":{"revision":"2","raft_term":"1"}`
+		const header = `{"header":{"revision":"2"}`
 		w.expect(200, `{"health":"true","reason":""}`, "GET /health", "")
 		w.expect(200, `{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}`, "GET /version", "")
 		w.expect(200, "ok\n", "GET /livez", "")
@@ -112,13 +112,13 @@ func TestTheGatewayServesWebSockets(t *testing.T) {
 		}
 		expect := func(socket *websocket.Conn, end string) {
 			var message string
-			if err := websocket.Message.Receive(socket, &message); err != nil || !strings.HasSuffix(message, end) {
+			if err := websocket.Message.Receive(socket, &message); err != nil || !strings.HasSuffix(webIDs.ReplaceAllString(message, ""), end) {
 				t.Fatalf("got %s, %v; want the end %s", message, err, end)
 			}
 		}
 		watch := open("/v3/watch", `{"create_request":{"key":"aw=="}}`)
 		expect(watch, `"created":true}}`)
-		expect(open("/v3/kv/put", `{"key":"aw=="}`), `"revision":"2","raft_term":"1"}}`)
+		expect(open("/v3/kv/put", `{"key":"aw=="}`), `"revision":"2"}}`)
 		expect(watch, `"version":"1"}}]}}`)
 	})
 }

@@ -68,6 +68,10 @@ func TestAFullNamespaceHasAnAlarmUntilItHasSpace(t *testing.T) {
 		if got := alarms(); len(got) != 0 {
 			t.Errorf("a namespace with space has the alarms %v", got)
 		}
+		limit(0)
+		if got := kv.status(t); got.DbSizeQuota <= got.DbSize {
+			t.Errorf("a namespace without a quota seems full: %v", got)
+		}
 	})
 }
 

@@ -37,8 +37,12 @@ func (c *Client) Check(ctx context.Context, n namespaces.Namespace, ids []int64,
 	req := &peerv1.CheckLeasesRequest{Namespace: n.Name(), Ids: ids, Renew: renew}
 	for {
 		res, err := c.askLeader(ctx, shardmap.SlotOf(n.Key()), req)
-		if err != nil || res.Revision > 0 {
-			return res, err
+		if err != nil {
+			return nil, err
+		}
+		if res.Revision > 0 {
+			n.NoteTerm(res.Term)
+			return res, nil
 		}
 		listed, err := n.Do(ctx, &mvcc.ListLeases{}) // it brings the refusal, or makes the namespace ready
 		if err != nil {

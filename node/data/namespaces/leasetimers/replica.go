@@ -132,6 +132,7 @@ func (s *shard) confirm(ctx context.Context, t *table) error {
 		return o.err
 	}
 	t.setState(*o.State, o.version)
+	t.term = max(t.term, o.Term)
 	switch {
 	case t.state.Copied:
 		return mvcc.ErrUnready

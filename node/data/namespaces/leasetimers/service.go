@@ -64,7 +64,7 @@ func (ts *Timers) find(key []byte) (*shard, *table) {
 // answer renews what it can even if it fails. It calls a lease gone only when its keys are.
 func (ts *Timers) answer(t *table, req *peerv1.CheckLeasesRequest) (*peerv1.CheckLeasesResponse, error) {
 	now := ts.now()
-	res := &peerv1.CheckLeasesResponse{Revision: t.state.Revision, Leases: make([]*peerv1.EtcdLeaseTime, len(req.Ids))}
+	res := &peerv1.CheckLeasesResponse{Revision: t.state.Revision, Term: t.term, Leases: make([]*peerv1.EtcdLeaseTime, len(req.Ids))}
 	undecided := false
 	for i, id := range req.Ids {
 		l := t.timers[id]

@@ -26,6 +26,7 @@ const (
 type table struct {
 	key     []byte
 	state   mvcc.State
+	term    int64         // the highest that a confirmation has brought
 	version uint64        // the shard's, as of which state is known
 	changed time.Duration // when the namespace was last written
 

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -19,6 +20,9 @@ const (
 	Version      = "3.7.5"
 	MinorVersion = "3.7.0"
 )
+
+// noQuota is reported for a namespace without one. Monitors divide the size by it, and take 0 for a full database.
+const noQuota = 1 << 50
 
 // lastKnownTimeout bounds a read whose result is not essential.
 const lastKnownTimeout = time.Second
@@ -60,7 +64,7 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRes
 	res.RaftAppliedIndex = res.RaftIndex
 	res.DbSize = max(state.Bytes, 1) // etcdctl divides by it
 	res.DbSizeInUse = res.DbSize
-	res.DbSizeQuota = state.Limits.MaxBytes
+	res.DbSizeQuota = cmp.Or(state.Limits.MaxBytes, noQuota)
 	for _, alarm := range s.Alarms(caller, state) {
 		res.Errors = append(res.Errors, alarm.String())
 	}

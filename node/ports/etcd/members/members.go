@@ -35,7 +35,7 @@ type Server struct {
 	scheme  string
 
 	mu        sync.Mutex
-	addresses map[shardmap.NodeID]string // clients must not forget a node that is down for a while
+	addresses map[shardmap.NodeID]string // for nodes whose entries lack one, as they do until an upgrade is finished
 }
 
 // New returns the services of a port with or without TLS.
@@ -68,6 +68,8 @@ func (s *Server) MemberList(ctx context.Context, req *pb.MemberListRequest) (*pb
 		if _, err := caller.Do(ctx, &mvcc.Status{}); err != nil {
 			return nil, err
 		}
+	} else {
+		_, _ = LastKnown(ctx) // it only brings the term
 	}
 	nodes := s.shards().Nodes()
 	addresses := s.learn(nodes, s.cluster.Addresses(ctx))
@@ -91,7 +93,7 @@ func (s *Server) learn(nodes []shardmap.Node, reported map[shardmap.NodeID]strin
 	for _, node := range nodes {
 		address, answered := reported[node.ID]
 		if !answered {
-			address = s.addresses[node.ID]
+			address = cmp.Or(node.EtcdAddress, s.addresses[node.ID])
 		}
 		known[node.ID] = address
 	}

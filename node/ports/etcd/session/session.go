@@ -28,12 +28,9 @@ func With(ctx context.Context, s *Session) context.Context {
 // From returns the session of a call.
 func From(ctx context.Context) *Session { return ctx.Value(Key{}).(*Session) }
 
-// raftTerm never changes. A namespace moves between Raft groups, and clients take a lower term for a stale node.
-const raftTerm = 1
-
-// Header returns the header of a response.
+// Header returns the header of a response. Call it after the request to the namespace, which brings the term.
 func (s *Session) Header(revision int64) *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: s.MemberID, Revision: revision, RaftTerm: raftTerm}
+	return &pb.ResponseHeader{ClusterId: s.ClusterID, MemberId: s.MemberID, Revision: revision, RaftTerm: s.Term()}
 }
 
 // KeyValue returns a key in the form of etcd's API.
