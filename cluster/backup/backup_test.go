@@ -43,13 +43,13 @@ func newMemory(shards int) *memory {
 	return &memory{id: "c", records: make(map[string]*adminv1.CutRecord), shards: shards}
 }
 
-func (m *memory) Put(_ context.Context, key string, value []byte, ttl time.Duration) error {
+func (m *memory) Put(_ context.Context, key string, value []byte, expiry restores.Expiry) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.version++
 	r := &adminv1.CutRecord{Key: []byte(key), Value: slices.Clone(value), Version: m.version}
-	if ttl != 0 {
-		r.Expires = uint64(time.Now().Add(ttl).UnixMicro())
+	if expiry.Left != 0 {
+		r.Expires = uint64(time.Now().Add(expiry.Left).UnixMicro())
 	}
 	m.records[key] = r
 	return nil
@@ -74,7 +74,7 @@ func (m *memory) fill(rng *rand.Rand, size int) {
 		for i := range value {
 			value[i] = byte(rng.Uint32())
 		}
-		_ = m.Put(context.Background(), fmt.Sprint("k", rng.IntN(1e6)), value, 0) // it never fails
+		_ = m.Put(context.Background(), fmt.Sprint("k", rng.IntN(1e6)), value, restores.Expiry{}) // it never fails
 		size -= len(value)
 	}
 }
@@ -183,8 +183,8 @@ func TestABackupWritesWhatIsNew(t *testing.T) {
 
 func TestDueKeysAreLeftOut(t *testing.T) {
 	dir, m := locations.Dir(t.TempDir()), newMemory(1)
-	_ = m.Put(t.Context(), "gone", nil, -time.Second) // it never fails
-	_ = m.Put(t.Context(), "there", nil, time.Hour)
+	_ = m.Put(t.Context(), "gone", nil, restores.Expiry{Left: -time.Second}) // it never fails
+	_ = m.Put(t.Context(), "there", nil, restores.Expiry{Left: time.Hour})
 	create(t, m, dir)
 	got := restore(t, dir)
 	before, after := m.records["there"].GetExpires(), got.records["there"].GetExpires()
@@ -357,7 +357,7 @@ func TestAnEncryptedBackup(t *testing.T) {
 	}
 	storage, rng, m := newObjects(), rand.New(rand.NewPCG(9, 10)), newMemory(2)
 	m.fill(rng, 400<<10)
-	_ = m.Put(t.Context(), "secret", []byte("open sesame"), 0) // it never fails
+	_ = m.Put(t.Context(), "secret", []byte("open sesame"), restores.Expiry{}) // it never fails
 	create(t, m, storage)
 	o := writing.Options{PackBytes: 64 << 10, ToKey: key.Recipient().String()}
 	first, err := writing.Create(t.Context(), m, storage, o)
@@ -404,7 +404,7 @@ func TestBackupsOfTwoClustersInOnePlace(t *testing.T) {
 			m := clusters[id]
 			m.id = id
 			if made[id] == nil {
-				_ = m.Put(t.Context(), "k", []byte("value of "+id), 0) // it never fails
+				_ = m.Put(t.Context(), "k", []byte("value of "+id), restores.Expiry{}) // it never fails
 			}
 			m.reads = 0
 			again := made[id] != nil

@@ -38,11 +38,11 @@ func (*sharded) Shards(context.Context) []shardmap.Arc {
 	return []shardmap.Arc{{To: 5000}, {From: 5000, To: 5001}, {From: 5001, To: 11111}, {From: 11111, To: shardmap.Slots}}
 }
 
-func (s *sharded) PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult {
+func (s *sharded) PutBatch(ctx context.Context, pairs []client.KV, expiries []restores.Expiry) []client.WriteResult {
 	results := make([]client.WriteResult, len(pairs))
 	for i, kv := range pairs {
 		if results[i].Err = errPutFailed; s.puts.Add(1) < s.failAt || s.failAt == 0 {
-			results[i].Err = s.Put(ctx, kv.Key, kv.Value, ttls[i])
+			results[i].Err = s.Put(ctx, kv.Key, kv.Value, expiries[i])
 			s.mu.Lock()
 			results[i].Version = s.records[kv.Key].GetVersion()
 			s.mu.Unlock()
@@ -91,7 +91,7 @@ func TestEachRecordReadsOnlyItsSlots(t *testing.T) {
 	rng, storage, m := rand.New(rand.NewPCG(1, 2)), &countedGets{Storage: newObjects()}, newMemory(2)
 	m.fill(rng, 2<<20)
 	for i := range 50 { // one slot with several packs
-		_ = m.Put(t.Context(), "{a}"+string(rune('0'+i)), make([]byte, 8<<10), 0)
+		_ = m.Put(t.Context(), "{a}"+string(rune('0'+i)), make([]byte, 8<<10), restores.Expiry{})
 	}
 	made := create(t, m, storage)
 	for _, from := range []shardmap.Slot{0, 1, 4000, 8100, 8192, shardmap.SlotOf([]byte("a")), shardmap.Slots - 200} {
@@ -137,8 +137,8 @@ func TestBK7_OnlyIntactBlocksAreSkipped(t *testing.T) {
 	resume("success", "a", 0, false)
 	delete(to.records, keys[0])
 	resume("a delete", "a", 1, true)
-	_ = to.Put(t.Context(), keys[1], []byte("other"), 0)
-	_ = to.Put(t.Context(), keys[2], m.records[keys[2]].GetValue(), time.Hour)
+	_ = to.Put(t.Context(), keys[1], []byte("other"), restores.Expiry{})
+	_ = to.Put(t.Context(), keys[2], m.records[keys[2]].GetValue(), restores.Expiry{Left: time.Hour})
 	resume("a new value and a new TTL", "a", 2, true)
 	resume("another source", "b", 0, true)
 	saved = bytes.Replace(saved, []byte(`"records":1,`), []byte(`"records":9,`), 1)

@@ -59,12 +59,12 @@ func (c withList) Read(ctx context.Context, cut []byte, of *adminv1.CutShard, af
 // joining is a target that stores the elements of a patch as one string.
 type joining struct{ *memory }
 
-func (j joining) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, _ uint64) (uint64, error) {
+func (j joining) Patch(ctx context.Context, key string, patch collection.Patch, expiry restores.Expiry, _ uint64) (uint64, error) {
 	var joined []byte
 	for _, e := range patch.Elements {
 		joined = append(joined, e.Value...)
 	}
-	return 1, j.Put(ctx, key, joined, ttl)
+	return 1, j.Put(ctx, key, joined, expiry)
 }
 
 func TestBK3_AnIndexedBackupKeepsItsCollectionsThroughAPrune(t *testing.T) {

@@ -67,7 +67,7 @@ func (m withEphemeralKeys) Read(ctx context.Context, cut []byte, of *adminv1.Cut
 func TestABackupCountsTheEphemeralKeysThatItLeavesOut(t *testing.T) {
 	dir, m := locations.Dir(t.TempDir()), newMemory(2)
 	for i := range 500 {
-		_ = m.Put(t.Context(), fmt.Sprint("k", i), nil, 0) // it never fails
+		_ = m.Put(t.Context(), fmt.Sprint("k", i), nil, restores.Expiry{}) // it never fails
 	}
 	const pages = 6
 	for _, which := range []string{"a new backup", "one that reuses its shards"} {

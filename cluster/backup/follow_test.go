@@ -603,7 +603,7 @@ func TestChangesBeforeTheBackupAreNotRepeated(t *testing.T) {
 		keys[int(shardmap.SlotOf([]byte(key)))/(shardmap.Slots/2)] = key
 	}
 	for _, key := range keys {
-		_ = m.Put(t.Context(), key, []byte("of the backup"), 0) // it never fails
+		_ = m.Put(t.Context(), key, []byte("of the backup"), restores.Expiry{}) // it never fails
 	}
 	if _, err := writing.Create(t.Context(), twoShards{m, [2]uint64{90, 60}}, dir, writing.Options{}); err != nil {
 		t.Fatal(err)

@@ -212,7 +212,7 @@ func TestBS9_MisdatedLocationsOfAReleaseAreUsable(t *testing.T) {
 					want, at := newMemory(1), time.Time{}
 					for _, write := range writes {
 						at = backup.VersionTime(write.Version)
-						w.must(want.Put(w.Context(), write.Key, []byte(write.Value), 0))
+						w.must(want.Put(w.Context(), write.Key, []byte(write.Value), restores.Expiry{}))
 						past, err := backup.FindPast(w.Context(), w.store, newest, at)
 						w.must(err)
 						got := newMemory(1)

@@ -65,7 +65,7 @@ func TestBK3_RenamedCollectionsAreRestoredUnderTheirFinalNames(t *testing.T) {
 		want, got := newMemory(1), joining{newMemory(1)}
 		for key, elements := range states[at] {
 			if len(only.Prefix) == 0 || key[0] == only.Prefix[0] {
-				tape.must(want.Put(t.Context(), key, []byte(elements), 0))
+				tape.must(want.Put(t.Context(), key, []byte(elements), restores.Expiry{}))
 			}
 		}
 		o := restores.RestoreOptions{Only: only, IndexBytes: []int{0, 6000}[seed/2%2]}

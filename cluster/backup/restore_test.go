@@ -32,8 +32,8 @@ func (w *writeOnce) touch(key string) error {
 	return nil
 }
 
-func (w *writeOnce) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	return errors.Join(w.touch(key), w.memory.Put(ctx, key, value, ttl))
+func (w *writeOnce) Put(ctx context.Context, key string, value []byte, expiry restores.Expiry) error {
+	return errors.Join(w.touch(key), w.memory.Put(ctx, key, value, expiry))
 }
 
 func (w *writeOnce) Delete(_ context.Context, key string) error { return w.touch(key) }

@@ -16,6 +16,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
+	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/cluster/backup/writing"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
@@ -91,12 +92,12 @@ func TestBS12_AScheduleReadsOneBackupADay(t *testing.T) {
 			for _, m := range c.members {
 				m.sees = location
 			}
-			_ = c.Put(c.Context(), "{0}changing", []byte("first"), 0) // it never fails
+			_ = c.Put(c.Context(), "{0}changing", []byte("first"), restores.Expiry{}) // it never fails
 			made, began := c.create(c.T, location, c.options), time.Now()
 			for days := 1; days <= 4; days++ {
 				for time.Since(began) < time.Duration(days)*day {
 					time.Sleep(schedule.every)
-					_ = c.Put(c.Context(), "{0}changing", fmt.Append(nil, "day ", days), 0)
+					_ = c.Put(c.Context(), "{0}changing", fmt.Append(nil, "day ", days), restores.Expiry{})
 					made = c.create(c.T, location, c.options)
 					if schedule.keep == 0 || made.Indexed() { // a pruning reads each changed slot whole
 						continue

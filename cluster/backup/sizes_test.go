@@ -10,7 +10,7 @@ import (
 
 func TestRequiredLimitsReadsPacksOnlyIfTheyMightNotFit(t *testing.T) {
 	m, store := newMemory(2), newObjects()
-	if err := m.Put(t.Context(), "key", make([]byte, 100), 0); err != nil {
+	if err := m.Put(t.Context(), "key", make([]byte, 100), restores.Expiry{}); err != nil {
 		t.Fatal(err)
 	}
 	past, exact := &backup.Past{Manifest: create(t, m, store).Manifest}, backup.Sizes{Key: 3, Value: 100}

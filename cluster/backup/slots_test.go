@@ -100,7 +100,7 @@ func withLarge(t *testing.T, test func(large)) {
 }
 
 func (l large) put(i int, value string) {
-	_ = l.Put(l.Context(), fmt.Sprintf("{%d}%d", i%largeSlots, i), []byte(value), 0) // it never fails
+	_ = l.Put(l.Context(), fmt.Sprintf("{%d}%d", i%largeSlots, i), []byte(value), restores.Expiry{}) // it never fails
 }
 
 func (l large) backUp() *writing.Created { return l.create(l.T, l.storage, l.options) }

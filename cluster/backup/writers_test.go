@@ -87,7 +87,7 @@ func withCrew(t *testing.T, nodes int, indexed bool, test func(*crew)) {
 func (c *crew) fillSlots(keysPerSlot int) {
 	clear(c.records)
 	for i := range 32 * keysPerSlot {
-		_ = c.Put(c.Context(), fmt.Sprintf("{%d}%d", i%32, i), []byte("secret"), 0) // it never fails
+		_ = c.Put(c.Context(), fmt.Sprintf("{%d}%d", i%32, i), []byte("secret"), restores.Expiry{}) // it never fails
 	}
 }
 
@@ -504,7 +504,7 @@ func TestTheRateLimitsAllWritersTogetherOrEach(t *testing.T) {
 			c.shards, c.shardBytes, c.options.PackBytes = nodes, 0, backup.PackBytes
 			clear(c.records)
 			for rng := rand.New(rand.NewPCG(1, 2)); len(c.records) < 4000; {
-				_ = c.Put(c.Context(), fmt.Sprint(rng.Uint64()), make([]byte, 400), 0) // it never fails
+				_ = c.Put(c.Context(), fmt.Sprint(rng.Uint64()), make([]byte, 400), restores.Expiry{}) // it never fails
 			}
 			c.options.Rate, c.options.RatePerNode = perSecond, perNode
 			began := time.Now()

@@ -5,6 +5,7 @@ package clienthooks
 
 import (
 	"context"
+	"time"
 
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -28,8 +29,12 @@ var (
 	LooksLate func(client any, version uint64) bool
 	// ShardSlots divides all slots by their shards, as far as a *client.Client knows them once it has connected.
 	ShardSlots func(ctx context.Context, client any) []shardmap.Arc
-	// PutEach is a function like PutMany with a TTL for each key. Package backup has its type.
+	// PutEach is a function like PutMany with one more option, or nil, for each key. Package restores has its type.
 	PutEach any
+	// WithExpiration returns a client.WriteOption with which a key expires at a shard time, and OpExpireAt
+	// returns such a client.Op. The time may have passed.
+	WithExpiration func(at time.Time) any
+	OpExpireAt     func(key string, at time.Time) any
 	// WithRestoreFence returns a client.Option that sends every operation with the fence of a restore's step.
 	WithRestoreFence func(fence uint64) any
 	// CommandOp returns a client.Op that runs an encoded command on a collection.

@@ -215,7 +215,7 @@ func (b *scheduledBackups) checkRestore(past *backup.Past, at time.Time) {
 // restoredKeys implements backup.Target.
 type restoredKeys struct{ keys sync.Map }
 
-func (r *restoredKeys) Put(_ context.Context, key string, _ []byte, _ time.Duration) error {
+func (r *restoredKeys) Put(_ context.Context, key string, _ []byte, _ restores.Expiry) error {
 	r.keys.Store(key, true)
 	return nil
 }

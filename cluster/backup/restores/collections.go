@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
-	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/internal/collection"
 )
 
@@ -22,8 +20,8 @@ type CollectionTarget interface {
 	Target
 	// Patch applies a patch of any size, and returns the key's version. A collection's first patch has
 	// Replace, and may return ErrExists. The others require the version that the previous one returned.
-	// The TTL starts with the patch that is not Incomplete.
-	Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error)
+	// The expiry is set by the patch that is not Incomplete.
+	Patch(ctx context.Context, key string, patch collection.Patch, expiry Expiry, version uint64) (uint64, error)
 }
 
 // assembler restores each collection from its pages in the backup and its patches among the changes. It
@@ -68,7 +66,7 @@ func (a *assembler) offer(ctx context.Context, source int64, e entry) {
 	}
 	if d == nil {
 		d = &draft{entry: entry{key: key, expires: e.expires, block: e.block}}
-		_, d.due = a.ttlOf(e.expires)
+		_, d.due = a.expiryOf(e.expires)
 		d.block.hold()
 		a.open[key] = d
 	}
@@ -138,12 +136,9 @@ func (r *restoring) patch(ctx context.Context, d *draft, patch collection.Patch,
 		r.release(d.block, tally{Due: 1})
 		return r.delete(ctx, d.key)
 	}
-	var ttl time.Duration
-	if d.expires != 0 {
-		ttl = max(backup.VersionTime(d.expires).Sub(r.now()), time.Millisecond)
-	}
+	expiry, _ := r.expiryOf(d.expires)
 	if d.err == nil {
-		d.version, d.err = to.Patch(ctx, r.only.nameOf(d.key), patch, ttl, d.version)
+		d.version, d.err = to.Patch(ctx, r.only.nameOf(d.key), patch, expiry, d.version)
 	}
 	if !last && (d.err == nil || errors.Is(d.err, ErrExists)) {
 		return nil

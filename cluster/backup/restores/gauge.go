@@ -3,7 +3,6 @@ package restores
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/ringfort/ringfort/cluster/backup"
 	"github.com/ringfort/ringfort/cluster/backup/locations"
@@ -52,12 +51,12 @@ func (g *gauge) measure(key string, valueBytes int) {
 	g.largest.Raise(backup.Sizes{Key: len(database.Key(backup.StoredKey(key))), Value: valueBytes})
 }
 
-func (g *gauge) Put(_ context.Context, key string, value []byte, _ time.Duration) error {
+func (g *gauge) Put(_ context.Context, key string, value []byte, _ Expiry) error {
 	g.measure(key, len(value))
 	return nil
 }
 
-func (g *gauge) Patch(_ context.Context, key string, patch collection.Patch, _ time.Duration, _ uint64) (uint64, error) {
+func (g *gauge) Patch(_ context.Context, key string, patch collection.Patch, _ Expiry, _ uint64) (uint64, error) {
 	g.measure(key, g.rules.ValueLimitFor(patch.Largest()))
 	return 0, nil
 }

@@ -24,8 +24,8 @@ import (
 
 // Target is what a backup is written to. Safe for concurrent use.
 type Target interface {
-	// Put writes a value with a TTL; 0 is none. It may return ErrExists.
-	Put(ctx context.Context, key string, value []byte, ttl time.Duration) error
+	// Put writes a value and its expiry. It may return ErrExists.
+	Put(ctx context.Context, key string, value []byte, expiry Expiry) error
 	// Delete is called for keys that were deleted or expired after the backup. An earlier,
 	// interrupted restore may have written them.
 	Delete(ctx context.Context, key string) error
@@ -37,7 +37,7 @@ type ShardedTarget interface {
 	// Shards divides all slots into ranges. Only the speed suffers if they are out of date.
 	Shards(ctx context.Context) []shardmap.Arc
 	// PutBatch is Put for several keys. It returns the version or the error of each.
-	PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult
+	PutBatch(ctx context.Context, pairs []client.KV, expiries []Expiry) []client.WriteResult
 	// Scan returns the keys of all types in some slots, by slot and key.
 	Scan(ctx context.Context, slots shardmap.Arc, opts ...client.ScanOption) iter.Seq2[client.Item, error]
 	// Now returns the time by which those keys expire.
@@ -104,6 +104,8 @@ type RestoreOptions struct {
 	Rate int64
 	// Share makes the restore yield to clients; see bulk.NewPacer.
 	Share func() float64
+	// ResumeTTLs gives each key the TTL that it has left by Past.Now, instead of its expiration time.
+	ResumeTTLs bool
 	// IndexBytes bounds the memory for the index of the changes. 0 stands for the default.
 	IndexBytes int
 
@@ -152,7 +154,9 @@ type restoring struct {
 	only     Selection
 	progress func(int)
 	limits   slotLimits
-	now      func() time.Time
+
+	now        func() time.Time
+	resumeTTLs bool
 
 	shards  []shardmap.Arc
 	streams int           // that run at a time
@@ -170,7 +174,7 @@ type restoring struct {
 func newRestoring(ctx context.Context, from locations.Storage, keys backup.Keys, to Target, o RestoreOptions) *restoring {
 	r := &restoring{
 		from: from, keys: keys, changes: &changeReader{from: from, keys: keys}, to: to, only: o.Only, progress: o.Progress, seeded: o.Seeded,
-		shards: []shardmap.Arc{{To: shardmap.Slots}}, rate: rate.NewLimiter(rate.Inf, batchBytes),
+		shards: []shardmap.Arc{{To: shardmap.Slots}}, rate: rate.NewLimiter(rate.Inf, batchBytes), resumeTTLs: o.ResumeTTLs,
 	}
 	sharded, is := to.(ShardedTarget)
 	if is {

@@ -151,7 +151,7 @@ func (r *round) offerChanged(ctx context.Context, source int64, key string, valu
 	if isPatch {
 		r.changed.offer(ctx, source, e)
 	} else if last.source == source {
-		if _, due := r.ttlOf(e.expires); due { // a batch would delete such keys one after the other
+		if _, due := r.expiryOf(e.expires); due { // a batch would delete such keys one after the other
 			r.changed.start(ctx, 1, len(key), func() error { return r.expire(ctx, e) })
 		} else {
 			r.changed.put(ctx, e)

@@ -118,7 +118,7 @@ func (s *stream) restore(ctx context.Context, b *block, c *adminv1.CutRecord) er
 	}
 	e := entry{string(key), c.GetValue(), c.GetExpires(), b}
 	_, changed := s.index.keys[e.key]
-	switch ttl, due := s.ttlOf(e.expires); {
+	switch expiry, due := s.expiryOf(e.expires); {
 	case changed:
 		s.offerChanged(ctx, inBackup, e.key, e.value, c.GetPage())
 	case b.intact:
@@ -129,7 +129,7 @@ func (s *stream) restore(ctx context.Context, b *block, c *adminv1.CutRecord) er
 	case s.seeded && backup.Seedable(c):
 		s.unwritten.add(e.tally(0))
 	case s.resumed != nil:
-		return s.putUnlessPresent(ctx, e, ttl)
+		return s.putUnlessPresent(ctx, e, expiry.Left)
 	default:
 		s.put(ctx, e)
 	}

@@ -27,15 +27,7 @@ type ClusterTarget struct {
 // ErrUnfinished marks a failed Patch that has already replaced the key's previous value.
 var ErrUnfinished = errors.New("refuses commands until it is written again or deleted")
 
-// acceptedTTL raises the remaining time of a key that is about to expire to the client's minimum.
-func acceptedTTL(left time.Duration) time.Duration {
-	if left > 0 {
-		return max(left, time.Millisecond)
-	}
-	return left
-}
-
-var putEach = clienthooks.PutEach.(func(*client.Client, context.Context, []client.KV, []time.Duration, []client.WriteOption) []client.WriteResult)
+var putEach = clienthooks.PutEach.(func(*client.Client, context.Context, []client.KV, []client.WriteOption, []client.WriteOption) []client.WriteResult)
 
 // Shards implements ShardedTarget.
 func (t ClusterTarget) Shards(ctx context.Context) []shardmap.Arc {
@@ -53,7 +45,7 @@ func (t ClusterTarget) Scan(ctx context.Context, slots shardmap.Arc, opts ...cli
 func (t ClusterTarget) Now() time.Time { return t.Client.ShardTime() }
 
 // PutBatch implements ShardedTarget.
-func (t ClusterTarget) PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult {
+func (t ClusterTarget) PutBatch(ctx context.Context, pairs []client.KV, expiries []Expiry) []client.WriteResult {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	var opts []client.WriteOption
@@ -61,12 +53,12 @@ func (t ClusterTarget) PutBatch(ctx context.Context, pairs []client.KV, ttls []t
 		opts = append(opts, client.IfAbsent())
 	}
 	pairs = slices.Clone(pairs)
-	ttls = slices.Clone(ttls)
+	each := make([]client.WriteOption, len(pairs))
 	for i := range pairs {
 		pairs[i].Key = backup.StoredKey(pairs[i].Key)
-		ttls[i] = acceptedTTL(ttls[i])
+		each[i] = expiries[i].option()
 	}
-	results := putEach(t.Client, ctx, pairs, ttls, opts)
+	results := putEach(t.Client, ctx, pairs, each, opts)
 	for i := range results {
 		if errors.Is(results[i].Err, client.ErrConditionFailed) {
 			results[i].Err = ErrExists
@@ -76,12 +68,12 @@ func (t ClusterTarget) PutBatch(ctx context.Context, pairs []client.KV, ttls []t
 }
 
 // Put implements Target.
-func (t ClusterTarget) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
+func (t ClusterTarget) Put(ctx context.Context, key string, value []byte, expiry Expiry) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	var opts []client.WriteOption
-	if ttl != 0 {
-		opts = append(opts, client.WithTTL(acceptedTTL(ttl)))
+	if option := expiry.option(); option != nil {
+		opts = append(opts, option)
 	}
 	if t.IfAbsent {
 		opts = append(opts, client.IfAbsent())
@@ -105,7 +97,7 @@ func (t ClusterTarget) Delete(ctx context.Context, key string) error {
 }
 
 // Patch implements CollectionTarget.
-func (t ClusterTarget) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (_ uint64, err error) {
+func (t ClusterTarget) Patch(ctx context.Context, key string, patch collection.Patch, expiry Expiry, version uint64) (_ uint64, err error) {
 	if patch.Replace && t.IfAbsent {
 		if version, err = t.vacancy(ctx, key); err != nil {
 			return 0, err
@@ -114,7 +106,7 @@ func (t ClusterTarget) Patch(ctx context.Context, key string, patch collection.P
 	for pages := slices.Collect(patch.Pages()); len(pages) > 0; {
 		page := pages[0]
 		page.Incomplete = patch.Incomplete || len(pages) > 1
-		switch r, err := t.commit(ctx, key, &page, ttl, version); {
+		switch r, err := t.commit(ctx, key, &page, expiry, version); {
 		case errors.Is(err, client.ErrTooLarge) && len(page.Elements) > 1: // the elements that it deletes count too
 			half := len(page.Elements) / 2
 			pages[0].Elements, page.Elements, page.Replace = page.Elements[:half], page.Elements[half:], false
@@ -154,15 +146,15 @@ func (t ClusterTarget) vacancy(ctx context.Context, key string) (uint64, error) 
 	return item.Version, err
 }
 
-func (t ClusterTarget) commit(ctx context.Context, key string, page *collection.Patch, ttl time.Duration, version uint64) (client.TxnResult, error) {
+func (t ClusterTarget) commit(ctx context.Context, key string, page *collection.Patch, expiry Expiry, version uint64) (client.TxnResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	txn := t.Client.Txn().Then(collectionclient.Op(key, page.Command()))
 	if !page.Replace || t.IfAbsent {
 		txn.If(client.VersionIs(key, version))
 	}
-	if ttl != 0 && !page.Incomplete {
-		txn.Then(client.OpExpire(key, acceptedTTL(ttl)))
+	if expiry != (Expiry{}) && !page.Incomplete {
+		txn.Then(expiry.op(key))
 	}
 	return txn.Commit(ctx)
 }

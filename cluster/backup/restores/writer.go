@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -90,15 +89,15 @@ func (w *writer) flush(ctx context.Context) {
 
 // putAll writes the values that have not expired.
 func (r *restoring) putAll(ctx context.Context, batch []entry) (err error) {
-	live, pairs, ttls := batch[:0], make([]client.KV, 0, len(batch)), make([]time.Duration, 0, len(batch))
+	live, pairs, expiries := batch[:0], make([]client.KV, 0, len(batch)), make([]Expiry, 0, len(batch))
 	for _, e := range batch {
-		if ttl, due := r.ttlOf(e.expires); !due {
-			live, pairs, ttls = append(live, e), append(pairs, client.KV{Key: r.only.nameOf(e.key), Value: e.value}), append(ttls, ttl)
+		if expiry, due := r.expiryOf(e.expires); !due {
+			live, pairs, expiries = append(live, e), append(pairs, client.KV{Key: r.only.nameOf(e.key), Value: e.value}), append(expiries, expiry)
 		} else if err := r.expire(ctx, e); err != nil {
 			return err
 		}
 	}
-	for i, result := range putBatch(ctx, r.to, pairs, ttls) {
+	for i, result := range putBatch(ctx, r.to, pairs, expiries) {
 		if failure := r.conclude(live[i], tally{}, result.Version, result.Err); err == nil {
 			err = failure
 		}
@@ -106,24 +105,15 @@ func (r *restoring) putAll(ctx context.Context, batch []entry) (err error) {
 	return err
 }
 
-func putBatch(ctx context.Context, to Target, pairs []client.KV, ttls []time.Duration) []client.WriteResult {
+func putBatch(ctx context.Context, to Target, pairs []client.KV, expiries []Expiry) []client.WriteResult {
 	if to, is := to.(ShardedTarget); is {
-		return to.PutBatch(ctx, pairs, ttls)
+		return to.PutBatch(ctx, pairs, expiries)
 	}
 	results := make([]client.WriteResult, len(pairs))
 	for i, kv := range pairs {
-		results[i].Err = to.Put(ctx, kv.Key, kv.Value, ttls[i])
+		results[i].Err = to.Put(ctx, kv.Key, kv.Value, expiries[i])
 	}
 	return results
-}
-
-// ttlOf returns the time that a key has left, or 0 if it never expires.
-func (r *restoring) ttlOf(expires uint64) (ttl time.Duration, due bool) {
-	if expires == 0 {
-		return 0, false
-	}
-	ttl = backup.VersionTime(expires).Sub(r.now())
-	return ttl, ttl <= 0
 }
 
 // expire counts a key that has expired. If it changed after the backup, an earlier value may be in the target.

@@ -61,7 +61,7 @@ type keyList struct {
 	keys []string
 }
 
-func (l *keyList) Put(_ context.Context, key string, _ []byte, _ time.Duration) error {
+func (l *keyList) Put(_ context.Context, key string, _ []byte, _ restores.Expiry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.keys = append(l.keys, key)

@@ -89,8 +89,8 @@ func (s *site) wantComplete(keys ...age.Identity) *backup.Manifest {
 
 type discard struct{}
 
-func (discard) Put(context.Context, string, []byte, time.Duration) error { return nil }
-func (discard) Delete(context.Context, string) error                     { return nil }
+func (discard) Put(context.Context, string, []byte, restores.Expiry) error { return nil }
+func (discard) Delete(context.Context, string) error                       { return nil }
 
 func TestBS11_ANodeWithACopyOfTheLocationLeavesItsPartToOthers(t *testing.T) {
 	inSpreadSite(t, nodetest.Options{}, func(s *site) {

@@ -12,10 +12,10 @@ import (
 func TestImportsAndRestoresAcceptAKeyThatIsAboutToExpire(t *testing.T) {
 	withDeleteCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c deleteCluster) {
 		to := restores.ClusterTarget{Client: c.kv, Timeout: time.Minute}
-		if err := to.Put(t.Context(), "a", nil, time.Microsecond); err != nil {
+		if err := to.Put(t.Context(), "a", nil, restores.Expiry{Left: time.Microsecond}); err != nil {
 			t.Errorf("Put: %v", err)
 		}
-		if err := to.PutBatch(t.Context(), []client.KV{{Key: "b"}}, []time.Duration{time.Microsecond})[0].Err; err != nil {
+		if err := to.PutBatch(t.Context(), []client.KV{{Key: "b"}}, []restores.Expiry{{Left: time.Microsecond}})[0].Err; err != nil {
 			t.Errorf("PutBatch: %v", err)
 		}
 	})

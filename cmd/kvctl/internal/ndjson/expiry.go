@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 )
 
 // errExpired is the outcome of a record whose expiration time has passed (I5).
@@ -53,11 +54,6 @@ func (r *Record) expired(now func() time.Time) bool {
 	return !r.Expires.IsZero() && !r.Expires.After(now())
 }
 
-// remaining returns the TTL to write. It is positive for a key that expires, even if that has
-// happened since the first line of its collection, which has to be completed.
-func (r *Record) remaining(now func() time.Time) time.Duration {
-	if r.Expires.IsZero() {
-		return r.TTL
-	}
-	return max(r.Expires.Sub(now()), time.Millisecond)
-}
+// expiry returns what a write sets. A collection that has expired since its first line is completed, and
+// then expires at once.
+func (r *Record) expiry() exportline.Expiry { return exportline.Expiry{At: r.Expires, Left: r.TTL} }

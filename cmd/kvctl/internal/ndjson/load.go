@@ -10,18 +10,19 @@ import (
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
 // Store is what records are written to and read from. Errors are those of
 // package client.
 type Store interface {
-	// Put writes a value that is to live for ttl; 0 is for ever. A store that keeps existing
-	// keys returns client.ErrConditionFailed for them.
-	Put(ctx context.Context, key string, value []byte, ttl time.Duration) error
+	// Put writes a value and its expiry. A store that keeps existing keys
+	// returns client.ErrConditionFailed for them.
+	Put(ctx context.Context, key string, value []byte, expiry exportline.Expiry) error
 	Get(ctx context.Context, key string) (value []byte, err error)
 	// Patch writes a part of a collection, as backup.CollectionTarget does.
-	Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error)
+	Patch(ctx context.Context, key string, patch collection.Patch, expiry exportline.Expiry, version uint64) (uint64, error)
 	// Page reads a part of a collection, as collection.PageOf returns it.
 	Page(ctx context.Context, key string, cursor []byte) (page collection.Patch, next []byte, err error)
 }
@@ -134,7 +135,7 @@ func (l *loader) put(ctx context.Context, r *Record) error {
 			whole.err = errExpired
 		}
 		if whole.err == nil { // otherwise the last page would complete a collection that lacks another
-			whole.version, whole.err = l.store.Patch(ctx, r.Key, r.Page.Patch, r.remaining(l.opts.Now), whole.version)
+			whole.version, whole.err = l.store.Patch(ctx, r.Key, r.Page.Patch, r.expiry(), whole.version)
 		}
 		return whole.err
 	}
@@ -143,7 +144,7 @@ func (l *loader) put(ctx context.Context, r *Record) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.opts.Timeout)
 	defer cancel()
-	return l.store.Put(ctx, r.Key, r.Value, r.remaining(l.opts.Now))
+	return l.store.Put(ctx, r.Key, r.Value, r.expiry())
 }
 
 func (l *loader) write(ctx context.Context, r *Record) {

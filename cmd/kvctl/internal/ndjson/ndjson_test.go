@@ -265,7 +265,7 @@ type store struct {
 
 func newStore() *store { return &store{values: map[string]string{}, open: map[string]bool{}} }
 
-func (s *store) Put(ctx context.Context, key string, value []byte, _ time.Duration) error {
+func (s *store) Put(ctx context.Context, key string, value []byte, _ exportline.Expiry) error {
 	s.mu.Lock()
 	s.broken = s.broken || s.open[key]
 	s.open[key] = true

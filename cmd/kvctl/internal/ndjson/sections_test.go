@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringfort/ringfort/internal/text/exportline"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -38,7 +39,7 @@ type pickyStore struct {
 	refused, written []string
 }
 
-func (s *pickyStore) Put(_ context.Context, key string, _ []byte, _ time.Duration) error {
+func (s *pickyStore) Put(_ context.Context, key string, _ []byte, _ exportline.Expiry) error {
 	if slices.Contains(s.refused, key) {
 		return errors.New("refused")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
@@ -15,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/keyrange"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -59,14 +59,14 @@ func runningDeletes(ctx context.Context, env *cmdenv.Env) []health.DeleteJob {
 	return status.DeleteJobs
 }
 
-func (w *deleteWatch) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	err := w.Store.Put(ctx, key, value, ttl)
+func (w *deleteWatch) Put(ctx context.Context, key string, value []byte, expiry exportline.Expiry) error {
+	err := w.Store.Put(ctx, key, value, expiry)
 	w.note(key, err)
 	return err
 }
 
-func (w *deleteWatch) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
-	version, err := w.Store.Patch(ctx, key, patch, ttl, version)
+func (w *deleteWatch) Patch(ctx context.Context, key string, patch collection.Patch, expiry exportline.Expiry, version uint64) (uint64, error) {
+	version, err := w.Store.Patch(ctx, key, patch, expiry, version)
 	w.note(key, err)
 	return version, err
 }

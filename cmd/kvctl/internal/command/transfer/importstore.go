@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
@@ -13,6 +12,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/text/exportline"
 )
 
 // records is the cluster as an ndjson.Store. It writes as a restore does.
@@ -20,16 +20,16 @@ type records struct {
 	target restores.ClusterTarget
 }
 
-func (r records) Put(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	err := r.target.Put(ctx, key, value, ttl)
+func (r records) Put(ctx context.Context, key string, value []byte, expiry exportline.Expiry) error {
+	err := r.target.Put(ctx, key, value, restores.Expiry(expiry))
 	if failed, is := errors.AsType[*client.Error](err); is && database.Marked(failed.Key) { // name the key as the file does
 		_, failed.Key = database.Split(failed.Key)
 	}
 	return asCondition(err)
 }
 
-func (r records) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
-	version, err := r.target.Patch(ctx, key, patch, ttl, version)
+func (r records) Patch(ctx context.Context, key string, patch collection.Patch, expiry exportline.Expiry, version uint64) (uint64, error) {
+	version, err := r.target.Patch(ctx, key, patch, restores.Expiry(expiry), version)
 	return version, asCondition(err)
 }
 
@@ -61,8 +61,8 @@ type unfinishedKeys struct {
 	keys sync.Map // of stored keys
 }
 
-func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
-	version, err := u.Store.Patch(ctx, key, patch, ttl, version)
+func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection.Patch, expiry exportline.Expiry, version uint64) (uint64, error) {
+	version, err := u.Store.Patch(ctx, key, patch, expiry, version)
 	switch {
 	case err == nil && !patch.Incomplete:
 		u.keys.Delete(key)

@@ -199,6 +199,7 @@ func writeKeys(ctx context.Context, env *cmdenv.Env, source *Source, o restores.
 	o.Resumed = o.Resumed && !deleting // a job spares only the keys that are written again
 	bar, began := env.Out.NewBar("writing", bytes, true), time.Now()
 	o.Progress, o.Rate = bar.Add, source.rate
+	o.ResumeTTLs = source.resumeTTLs
 	stop := func() {}
 	if source.yields {
 		o.Share, stop = pacing.Start(ctx, env.Cluster, env.Out, bar)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/dustin/go-humanize"
 
@@ -46,8 +45,8 @@ func newSkipRecorder(to restores.ShardedTarget, file string) (r *skipRecorder, e
 }
 
 // PutBatch implements backup.ShardedTarget.
-func (r *skipRecorder) PutBatch(ctx context.Context, pairs []client.KV, ttls []time.Duration) []client.WriteResult {
-	results := r.ShardedTarget.PutBatch(ctx, pairs, ttls)
+func (r *skipRecorder) PutBatch(ctx context.Context, pairs []client.KV, expiries []restores.Expiry) []client.WriteResult {
+	results := r.ShardedTarget.PutBatch(ctx, pairs, expiries)
 	for i := range results {
 		results[i].Err = r.record(pairs[i].Key, "string", results[i].Err)
 	}
@@ -55,8 +54,8 @@ func (r *skipRecorder) PutBatch(ctx context.Context, pairs []client.KV, ttls []t
 }
 
 // Patch implements backup.ShardedTarget.
-func (r *skipRecorder) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
-	version, err := r.ShardedTarget.Patch(ctx, key, patch, ttl, version)
+func (r *skipRecorder) Patch(ctx context.Context, key string, patch collection.Patch, expiry restores.Expiry, version uint64) (uint64, error) {
+	version, err := r.ShardedTarget.Patch(ctx, key, patch, expiry, version)
 	return version, r.record(key, patch.Type.String(), err)
 }
 

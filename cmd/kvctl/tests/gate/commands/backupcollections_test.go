@@ -179,11 +179,11 @@ func TestBK3_APartOfACollectionNeverPassesForTheWhole(t *testing.T) {
 		s.wantLines(`{"key":"q","list":["a","b"]}` + "\n")
 
 		to := restores.ClusterTarget{Client: s.kv, Timeout: time.Minute}
-		version, err := to.Patch(t.Context(), "q", collection.Patch{Type: collection.List, Replace: true, Incomplete: true}, 0, 0)
+		version, err := to.Patch(t.Context(), "q", collection.Patch{Type: collection.List, Replace: true, Incomplete: true}, restores.Expiry{}, 0)
 		s.must(nil, err)
 		s.kvctl("del", "q")
 		rest := collection.Patch{Type: collection.List, Elements: []collection.Element{{Name: collection.ListName(1)}}}
-		if _, err := to.Patch(t.Context(), "q", rest, 0, version); err == nil {
+		if _, err := to.Patch(t.Context(), "q", rest, restores.Expiry{}, version); err == nil {
 			t.Error("the last page was written after the others had been deleted")
 		}
 	})
@@ -314,11 +314,11 @@ func TestAnImportStaysInTheChosenDatabase(t *testing.T) {
 // interrupted is a target that accepts only the first patch of a collection.
 type interrupted struct{ restores.ClusterTarget }
 
-func (i interrupted) Patch(ctx context.Context, key string, patch collection.Patch, ttl time.Duration, version uint64) (uint64, error) {
+func (i interrupted) Patch(ctx context.Context, key string, patch collection.Patch, expiry restores.Expiry, version uint64) (uint64, error) {
 	if !patch.Replace {
 		return 0, exit.ErrInterrupted
 	}
-	return i.ClusterTarget.Patch(ctx, key, patch, ttl, version)
+	return i.ClusterTarget.Patch(ctx, key, patch, expiry, version)
 }
 
 func TestBK3_AnInterruptedRestoreIsCompletedByAnother(t *testing.T) {

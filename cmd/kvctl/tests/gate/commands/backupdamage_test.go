@@ -56,7 +56,7 @@ type restoredValues struct {
 	values map[string]string
 }
 
-func (r *restoredValues) Put(_ context.Context, key string, value []byte, _ time.Duration) error {
+func (r *restoredValues) Put(_ context.Context, key string, value []byte, _ restores.Expiry) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.values[key] = string(value)
