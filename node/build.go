@@ -189,7 +189,7 @@ func (n *Node) buildMaintenance(s *services) {
 	others := func() []shardmap.Node { return n.maps.Others(n.self.ID) }
 	s.history = purge.Service{
 		Self: n.self, Map: n.maps.Map, Controller: n.controller, ShardTime: n.ports.ShardTime, Gate: n.gate, FlushChanges: n.backups.Flush,
-		Replicas: n.Store().Keeper(), HasStoppedReplicas: n.Store().HasStoppedReplicas,
+		Replicas: n.Store().Keeper(), HasStoppedReplicas: n.Store().HasStoppedReplicas, PurgeNamespaces: n.ports.NamespaceAdmin().PurgeNamespaces,
 		AskVersions: func(ctx context.Context) []*adminv1.LeaderVersionsResponse {
 			answers, _ := peers.AskAll(ctx, n.pool, others(), adminv1.NewHistoryClient, adminv1.HistoryClient.LeaderVersions, &adminv1.LeaderVersionsRequest{})
 			return answers
@@ -199,7 +199,7 @@ func (n *Node) buildMaintenance(s *services) {
 		},
 	}
 	s.settings = settings.Service{
-		Self: n.self, Live: n.settings, Controller: n.controller, History: s.history, Settle: n.ports.SettleSetting,
+		Self: n.self, Live: n.settings, Controller: n.controller, PurgeChanges: s.history.PurgeChanges, Settle: n.ports.SettleSetting,
 		AskOthers: func(ctx context.Context, req *adminv1.ListSettingsRequest) ([]*adminv1.ListSettingsResponse, []*adminv1.MissingNode) {
 			return peers.AskAll(ctx, n.pool, others(), adminv1.NewSettingsClient, adminv1.SettingsClient.ListSettings, req)
 		},

@@ -154,7 +154,7 @@ func (p *Ports) Keyspace() kvv1.KeyspaceServer { return p.keyspace }
 func (p *Ports) Namespaces() *namespaces.Client { return p.namespaces }
 
 // NamespaceAdmin returns the gRPC service that manages etcd namespaces.
-func (p *Ports) NamespaceAdmin() adminv1.NamespacesServer {
+func (p *Ports) NamespaceAdmin() *namespaceadmin.Service {
 	return &namespaceadmin.Service{Executor: p.executor, Namespaces: p.namespaces}
 }
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/client"
@@ -376,7 +378,8 @@ func (o *operators) removeSchedule(s *operatedSite) {
 
 func (o *operators) purge(s *operatedSite) {
 	_, err := operate(s, adminv1.NewHistoryClient, adminv1.HistoryClient.PurgeHistory, &adminv1.PurgeHistoryRequest{})
-	o.mayHaveGap = o.mayHaveGap || err == nil && s == o.east && !o.scheduled
+	recorded := err == nil || status.Code(err) == codes.Unavailable // it may have missed only the namespaces
+	o.mayHaveGap = o.mayHaveGap || recorded && s == o.east && !o.scheduled
 }
 
 func (o *operators) purgeInAnOutage() {

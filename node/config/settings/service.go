@@ -24,7 +24,8 @@ type Service struct {
 	Self       shardmap.Node
 	Live       *Live
 	Controller *controller.Controller
-	History    adminv1.HistoryServer
+	// PurgeChanges purges the change history.
+	PurgeChanges func(ctx context.Context, force bool) (*adminv1.PurgeHistoryResponse, error)
 	// Settle waits briefly until this node acts on its current value of a setting.
 	Settle func(ctx context.Context, name string)
 	// AskOthers calls ListSettings on all other nodes, with a timeout.
@@ -59,7 +60,7 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 		return nil, err
 	}
 	if turnsHistoryOff(req.GetName(), value) { // first, so that every map with the setting has the purge
-		if _, err := s.History.PurgeHistory(ctx, &adminv1.PurgeHistoryRequest{}); err != nil {
+		if _, err := s.PurgeChanges(ctx, false); err != nil {
 			return nil, err
 		}
 	}

@@ -3,7 +3,10 @@ package namespaces
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/ringfort/ringfort/internal/backoff"
+	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/auth/access"
@@ -130,6 +133,21 @@ func (n Namespace) Revoke(ctx context.Context, id int64) (mvcc.Response, error) 
 		return res, err
 	}
 	return mvcc.Response{Revision: res.Revision}, n.inDoubt(despiteOverload(ctx, n.finish))
+}
+
+var purgeBackoff = backoff.Policy{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}
+
+// AwaitFreed waits until the leader has freed the space of a compaction to a revision.
+func (n Namespace) AwaitFreed(ctx context.Context, revision int64) error {
+	for attempt := 1; ; attempt++ {
+		res, err := n.Do(ctx, &mvcc.Status{})
+		if err != nil || res.State.Purged(revision) {
+			return err
+		}
+		if err := clock.Sleep(ctx, purgeBackoff.Pause(attempt)); err != nil {
+			return err
+		}
+	}
 }
 
 // inDoubt describes an error that follows the start of a deletion, which the next write would finish.

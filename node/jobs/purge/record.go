@@ -25,6 +25,8 @@ const (
 	grace = time.Second
 	// recordingTimeout allows for a short outage of the backup location.
 	recordingTimeout = 20 * time.Second
+	// namespacesTimeout applies to a call without a deadline.
+	namespacesTimeout = 2 * time.Minute
 )
 
 // PurgeHistory implements adminv1.HistoryServer.
@@ -34,6 +36,47 @@ func (s Service) PurgeHistory(ctx context.Context, req *adminv1.PurgeHistoryRequ
 			return nil, err
 		}
 	}
+	system, err := s.Controller.Lead()
+	if err != nil {
+		return nil, err
+	}
+	if !req.GetForce() { // a refusal must leave the namespaces alone too
+		if err := s.awaitRecording(ctx, false); err != nil {
+			return nil, err
+		}
+	}
+	began, err := system.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	unpurged := s.purgeNamespaces(ctx)
+	purge, err := s.PurgeChanges(ctx, req.GetForce())
+	if err != nil {
+		return nil, err
+	}
+	if unpurged != nil && len(purge.UnavailableShards) == 0 { // otherwise the response says that it is incomplete
+		return nil, kverr.New(kverr.Unavailable, "the purge is recorded, but etcd namespaces may still have old revisions; repeat it: %v", unpurged)
+	}
+	purge.TimeUs = began
+	return purge, nil
+}
+
+// purgeNamespaces leaves half of the time to the rest of the purge.
+func (s Service) purgeNamespaces(ctx context.Context) error {
+	if s.Map().Site().Role == shardmap.Standby { // it serves nobody, and copies the compactions of its primary
+		return nil
+	}
+	timeout := namespacesTimeout
+	if deadline, limited := ctx.Deadline(); limited {
+		timeout = time.Until(deadline) / 2
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return s.PurgeNamespaces(ctx)
+}
+
+// PurgeChanges records a purge of only the change history. Namespaces have a retention of their own.
+func (s Service) PurgeChanges(ctx context.Context, force bool) (*adminv1.PurgeHistoryResponse, error) {
 	system, err := s.Controller.Lead()
 	if err != nil {
 		return nil, err
@@ -50,7 +93,7 @@ func (s Service) PurgeHistory(ctx context.Context, req *adminv1.PurgeHistoryRequ
 		}
 		var floors shardmap.PurgeFloors
 		floors, purge.UnavailableShards = floorsOf(m, s.currentVersions(ctx), purge.TimeUs)
-		if err := s.awaitRecording(ctx, req.GetForce()); err != nil {
+		if err := s.awaitRecording(ctx, force); err != nil {
 			return nil, err
 		}
 		return registry.PurgeEntry(floors).Value, clock.Sleep(ctx, grace)

@@ -33,6 +33,8 @@ type Service struct {
 	Gate       *access.Gate
 	// FlushChanges returns when the backup schedule, if there is one, has recorded all acknowledged writes.
 	FlushChanges func(context.Context) error
+	// PurgeNamespaces returns when the leaders have only the current revisions of the etcd namespaces.
+	PurgeNamespaces func(context.Context) error
 	// HasStoppedReplicas reports whether any replica is quarantined or set aside.
 	HasStoppedReplicas func() bool
 	// ShardTime returns the time of some shard, or 0 if no leader answers.

@@ -240,13 +240,7 @@ func TestANamespaceIsPurgedAndReclaimedThroughChangesOfItsShard(t *testing.T) {
 func TestAPurgeContinuesAfterARestartAndLeavesTheReplicasEqual(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Servers[0].Namespace(t, "default")
-		first := n.Fill("k", 1100, "old")
-		if err := c.PurgeHistory(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if got := n.Must(&mvcc.Range{Span: mvcc.Everything, Revision: first - 1, CountOnly: true}).Count; got != 1024 {
-			t.Errorf("after a purge of the change history, an earlier revision has %d keys", got)
-		}
+		n.Fill("k", 1100, "old")
 		n.Must(&mvcc.Compact{Revision: n.Fill("k", 1100, "new")})
 		for _, s := range c.Servers {
 			s.Crash(0, nodetest.Rand(1))

@@ -214,7 +214,7 @@ func TestHF10_APurgeKeepsLaterChangesAndRunningWatches(t *testing.T) {
 		last := c.put("first", secret)
 		purged := make(chan error, 1)
 		go func() { purged <- c.purge() }()
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // it has read the versions, and is not recorded yet
 		received := 0
 		for ch, err := range c.kv.Watch(t.Context(), client.All()) {
 			c.must(err)

@@ -34,9 +34,10 @@ the setting previous-values covered the key, a last column shows what it held be
 
 With --since, exit code 14 means that the history does not reach back that far.
 
-kvctl history purge --yes deletes the past changes of all keys in all databases, and needs the
-operate permission. It waits until every node has done so durably, for 5 minutes or --timeout.
-Otherwise it names the missing nodes and exits with 5; they apply the purge when they return.
+kvctl history purge --yes deletes the past changes of all keys in all databases, and compacts every
+etcd namespace to its current revision. It needs the operate permission. It waits until every node
+has done so durably, for 5 minutes or --timeout. Otherwise it names the missing nodes and exits with
+5; they apply the purge when they return.
 It first waits for a continuous backup schedule to record the changes, and exits with 4 if that fails.
 To list the changes of a key named "purge", pass it with --hex or --base64.`,
 		Example: `  kvctl history config/main

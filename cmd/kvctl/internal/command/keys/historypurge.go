@@ -28,6 +28,7 @@ const (
 var (
 	purgeCosts = []string{
 		"Watches that keep up continue. Those that are behind or disconnected, and have missed a change, must read their keys again.",
+		"Every etcd namespace is compacted to its current revision, so its clients can no longer read or watch from an earlier one.",
 		"Listings that are in progress may have to start again.",
 		"Unless it is forced, a purge waits for the backup recording of a schedule. Any other one that is behind or stopped has a gap until the next backup.",
 	}
@@ -48,9 +49,9 @@ func purgeHistory(env *cmdenv.Env, cmd *cobra.Command, word string, dryRun, forc
 		return err
 	}
 	if dryRun {
-		return printPurge(env.Out, "With --yes, this deletes all past changes of all keys in all databases. Current values stay.", output.Object{{"dry_run", true}}, nil)
+		return printPurge(env.Out, "With --yes, this deletes all past changes of all keys in all databases and etcd namespaces. Current values stay.", output.Object{{"dry_run", true}}, nil)
 	}
-	purge, err := admin.Call(cmd.Context(), env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{Force: force})
+	purge, err := admin.Call(cmd.Context(), env.SystemLeader(env.TimeoutOr(purgeTimeout)), admin.Conn.PurgeHistory, &adminv1.PurgeHistoryRequest{Force: force})
 	if err != nil {
 		return err
 	}

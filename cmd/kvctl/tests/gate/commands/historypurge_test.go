@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/nodetest"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func (s site) wantHistoryOutput(args string, code int, want string) {
@@ -35,6 +37,53 @@ func TestHF10_OnlyAConfirmedPurgeDeletesTheHistory(t *testing.T) {
 		s.wantHistoryOutput("history purge --yes -o json", exit.OK, `"complete": true`)
 		s.wantHistoryOutput("history --hex 7075726765", exit.OK, "the key has not changed since 2000")
 		s.wantHistoryOutput("cluster events", exit.OK, "history was purged")
+	})
+}
+
+func TestHF10_APurgeWaitsUntilNamespacesAreFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1)
+		n := s.etcd("app")
+		n.Must(&mvcc.Create{})
+		n.Fill("k", 3000, "old") // freeing them takes several steps
+		n.Fill("k", 3000, "new")
+		s.etcd("importing").Must(&mvcc.Create{ForImport: true})
+		want, before := n.Contents(), n.Must(&mvcc.Status{}).State
+
+		s.kvctl("settings", "set", "history-keep", "0")
+		if state := n.Must(&mvcc.Status{}).State; state.Compacted != before.Compacted {
+			t.Error("turning the change history off has compacted a namespace")
+		}
+		s.kvctl("history", "purge", "--yes")
+		if state := n.Must(&mvcc.Status{}).State; state.NeedsPurge() || state.Bytes > before.Bytes*6/10 {
+			t.Errorf("the purge has left %d of %d bytes", state.Bytes, before.Bytes)
+		}
+		n.Want(want)
+		s.kvctl("history", "purge", "--yes")
+	})
+}
+
+func TestHF10_APurgeThatMissesANamespaceFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := recordedSite(t)
+		s.createWithLease("app")
+		s.kvctl("standby", "demote")
+		s.wantHistoryOutput("history purge --yes", exit.Unavailable, "etcd namespaces may still have old revisions")
+	})
+}
+
+func TestHF10_APurgeCompactsTheNamespacesBesideALostShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := siteOf(t, nodetest.Options{})
+		n := s.etcd("app")
+		n.Must(&mvcc.Create{})
+		revision := n.Put("k", "v")
+		own, _ := s.cluster.Servers[0].Node().Map().Lookup(shardmap.SlotOf(n.Key()))
+		s.cluster.LoseReplicas(2 + 3 - own.Shard) // the other data shard
+		s.wantHistoryOutput("history purge --yes", exit.Unavailable, "are unavailable")
+		if got := n.Must(&mvcc.Status{}).State.Compacted; got != revision {
+			t.Errorf("the namespace is compacted to %d, want %d", got, revision)
+		}
 	})
 }
 
