@@ -54,6 +54,8 @@ type auditLine struct {
 	ToBase64 []byte `json:"to_base64,omitempty"`
 
 	Database string `json:"database,omitempty"` // of the key or range, unless it is 0
+	// Namespace is the etcd namespace of a range delete.
+	Namespace string `json:"namespace,omitempty"`
 }
 
 func (l *auditLine) setDatabase(db database.Number) {
@@ -110,12 +112,13 @@ func (g *Guard) auditAccessChange(ctx context.Context, stored replica.Value, tab
 
 // auditRangeDelete logs that a range delete starts on a shard. A failure does not stop the
 // delete, which may be the way to free a full disk.
-func (g *Guard) auditRangeDelete(ctx context.Context, from, to []byte) {
+func (g *Guard) auditRangeDelete(ctx context.Context, namespace string, from, to []byte) {
 	if g.o.Audit == nil {
 		return
 	}
 	line := g.newAuditLine(ctx, access.From(ctx), string(kvserver.VerbDeleteRange), access.Write)
 	line.setDatabase(database.From(ctx))
+	line.Namespace = namespace
 	line.AllKeys = new(len(from) == 0 && len(to) == 0)
 	line.Key, line.KeyBase64 = g.auditedKey(from)
 	line.To, line.ToBase64 = g.auditedKey(to)

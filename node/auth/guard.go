@@ -89,7 +89,7 @@ func (g *Guard) AuthorizeKey(ctx context.Context, verb kvserver.Verb, key []byte
 // AuthorizeRange checks that the caller may apply a verb to a range of keys.
 func (g *Guard) AuthorizeRange(ctx context.Context, verb kvserver.Verb, from, to []byte) error {
 	if verb == kvserver.VerbDeleteRange { // Its scan and each of its deletes are authorized separately.
-		g.auditRangeDelete(ctx, from, to)
+		g.auditRangeDelete(ctx, "", from, to)
 		return nil
 	}
 	if verb == kvserver.VerbLease {

@@ -35,6 +35,17 @@ func (g *Guard) AuthorizeAnyNamespaceKey(ctx context.Context) error {
 	return g.AuthorizeNamespaceKeys(ctx, access.Write, nil, []byte{0})
 }
 
+// AuditNamespaceDelete logs a range delete in a namespace. As in etcd, a zero byte stands for no bound.
+func (g *Guard) AuditNamespaceDelete(ctx context.Context, namespace string, key, end []byte) {
+	bound := func(b []byte) []byte {
+		if string(b) == "\x00" {
+			return nil
+		}
+		return b
+	}
+	g.auditRangeDelete(database.With(ctx, database.Namespaces), namespace, bound(key), bound(end))
+}
+
 // GrantsNamespace is access.Gate.GrantsNamespace.
 func (g *Guard) GrantsNamespace(ctx context.Context, right access.Right) bool {
 	return g.o.Gate.GrantsNamespace(access.From(ctx), right)

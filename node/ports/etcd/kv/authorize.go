@@ -36,6 +36,20 @@ func authorize(ctx context.Context, s *session.Session, r mvcc.Request) error {
 	return nil
 }
 
+// auditRangeDeletes logs the deletions with a range end. It precedes the request, so it covers both branches.
+func auditRangeDeletes(ctx context.Context, s *session.Session, r mvcc.Request) {
+	switch r := r.(type) {
+	case *mvcc.Delete:
+		if len(r.End) > 0 {
+			s.Guard.AuditNamespaceDelete(ctx, s.Name(), r.Key, r.End)
+		}
+	case *mvcc.Txn:
+		for _, op := range slices.Concat(r.Success, r.Failure) {
+			auditRangeDeletes(ctx, s, op)
+		}
+	}
+}
+
 func authorizeWrite(ctx context.Context, s *session.Session, span mvcc.Span, reads bool) error {
 	if err := s.Authorize(ctx, access.Write, span); err != nil || !reads {
 		return err

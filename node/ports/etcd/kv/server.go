@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -12,8 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ringfort/ringfort/internal/backoff"
-	"github.com/ringfort/ringfort/internal/clock"
 	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/ports/etcd/session"
@@ -149,8 +146,6 @@ func (Server) Txn(ctx context.Context, req *pb.TxnRequest) (*pb.TxnResponse, err
 	return txnResponse(s.Header(res.Revision), r, &res), nil
 }
 
-var purgeBackoff = backoff.Policy{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}
-
 // Compact implements pb.KVServer.
 func (Server) Compact(ctx context.Context, req *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	s := session.From(ctx)
@@ -159,7 +154,7 @@ func (Server) Compact(ctx context.Context, req *pb.CompactionRequest) (*pb.Compa
 	}
 	res, err := s.Do(ctx, &mvcc.Compact{Revision: req.Revision})
 	if err == nil && req.Physical {
-		err = awaitPurge(ctx, s, req.Revision)
+		err = s.AwaitFreed(ctx, req.Revision)
 	}
 	if err != nil {
 		return nil, err
@@ -167,22 +162,14 @@ func (Server) Compact(ctx context.Context, req *pb.CompactionRequest) (*pb.Compa
 	return &pb.CompactionResponse{Header: s.Header(res.Revision)}, nil
 }
 
-func awaitPurge(ctx context.Context, s *session.Session, revision int64) error {
-	for attempt := 1; ; attempt++ {
-		res, err := s.Do(ctx, &mvcc.Status{})
-		if err != nil || res.State.Purged(revision) {
-			return err
-		}
-		if err := clock.Sleep(ctx, purgeBackoff.Pause(attempt)); err != nil {
-			return err
-		}
-	}
-}
-
-// admit checks the size and the permissions of a request that may write.
+// admit checks the size and the permissions of a request that may write, and audits its range deletes.
 func admit(ctx context.Context, s *session.Session, req proto.Message, r mvcc.Request) error {
 	if r.Effect() != mvcc.Reads && proto.Size(req) > MaxRequestBytes {
 		return rpctypes.ErrGRPCRequestTooLarge
 	}
-	return authorize(ctx, s, r)
+	if err := authorize(ctx, s, r); err != nil {
+		return err
+	}
+	auditRangeDeletes(ctx, s, r)
+	return nil
 }

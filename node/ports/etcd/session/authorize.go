@@ -13,6 +13,7 @@ type Guard interface {
 	AuthorizeNamespaceKeys(ctx context.Context, right access.Right, key, end []byte) error
 	GrantsNamespace(ctx context.Context, right access.Right) bool
 	AuthorizeAnyNamespaceKey(ctx context.Context) error
+	AuditNamespaceDelete(ctx context.Context, namespace string, key, end []byte)
 	NotPrimary() error
 }
 
