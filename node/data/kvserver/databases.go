@@ -91,7 +91,7 @@ func onlyReadsOrDeletes(op *kvv1.Operation, key []byte) bool {
 func (s *Server) confineScan(ctx context.Context, spec *scan.Spec) *replica.KeyRange {
 	db := database.From(ctx)
 	spec.Database = &db
-	spec.WithoutNamespaces = s.hidesNamespaces(ctx, db)
+	spec.WithoutNamespaces = s.hidesNamespaces(ctx, db) && !onlyNamespaces(spec.From, spec.To)
 	parts := db.StoreRange(database.Range{From: string(spec.From), To: string(spec.To)})
 	return &replica.KeyRange{From: []byte(parts[0].From), To: []byte(parts[len(parts)-1].To)}
 }
@@ -100,6 +100,22 @@ func (s *Server) confineScan(ctx context.Context, spec *scan.Spec) *replica.KeyR
 // for all numbered databases do not cover.
 func (s *Server) hidesNamespaces(ctx context.Context, db database.Number) bool {
 	return db == database.All && s.opts.MayRead != nil && !s.opts.MayRead(ctx, database.Namespaces.Bound(nil))
+}
+
+// onlyNamespaces reports whether a range of stored keys can have nothing but namespaces.
+func onlyNamespaces(from, to []byte) bool {
+	return string(from) >= database.Namespaces.Prefix(nil) && len(to) > 0 && string(to) <= database.Namespaces.End()
+}
+
+// authorizeNamespaces refuses a page that has met a hidden namespace. A scan of only the namespaces does not
+// leave them out, because its caller would conclude that there are none.
+func (p *pager) authorizeNamespaces(page *scan.Page) error {
+	ctx := p.call.ctx
+	isEmpty := page.Count == 0 && len(page.Items) == 0 && len(page.Sums) == 0
+	if isEmpty || !onlyNamespaces(p.from, p.to) || database.From(ctx) != database.All {
+		return nil
+	}
+	return p.call.server.authorizeRange(database.With(ctx, database.Namespaces), VerbScan, nil, nil)
 }
 
 // showSet returns a set as the caller of a watch may see it.

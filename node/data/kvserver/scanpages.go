@@ -126,6 +126,9 @@ func (p *pager) deliver(page *scan.Page) error {
 	if err := s.authorizeRange(p.call.ctx, VerbScan, p.from, p.to); err != nil { // the right may be gone by now
 		return err
 	}
+	if err := p.authorizeNamespaces(page); err != nil {
+		return err
+	}
 	for i := 0; i < len(page.Items) && !p.anyType; i++ {
 		if item := &page.Items[i]; item.Collection {
 			return wire.CollectionInRange(item.Key, kvop.Describe(item.Value).Type)

@@ -106,7 +106,7 @@ func noteFile(env *cmdenv.Env, key, value string) {
 		return
 	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-		env.Out.Note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, databaseArgument(env), key, name)
+		env.Out.Note("stored the literal text %q; to store the file's contents, run: kvctl put%s %s - < %s", value, databaseArgument(env), output.ShellQuote(key), output.ShellQuote(name))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/keyspace"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 type exportFlags struct {
@@ -49,9 +51,10 @@ per key. Binary data is written as "key_base64" and "value_base64". A key with a
 expiration time in "expires", and the remaining milliseconds in "ttl_ms". Ephemeral keys are left
 out, because an import would make them permanent.
 
-Without PREFIX, --from, --to or --database, all databases are exported, and you need permission to
-read them all. Keys outside database 0 have the field "db". A collection takes one line for each
-page of its elements; see docs/develop/import.md.
+Without PREFIX, --from, --to or --database, all databases and etcd namespaces are exported, and you
+need permission to read them all. Namespaces need the backup permission; --database all leaves them
+out if you lack it. Keys outside database 0 have the field "db". A collection takes one line for
+each page of its elements; see docs/develop/import.md.
 
 --file writes a file atomically: the file appears, or replaces an existing one, only when it is
 complete and synced to disk. Only its owner can read a new file. Names that end in .gz or .zst are
@@ -185,6 +188,11 @@ func (x *exporter) scan(ctx context.Context, keys client.Keys, opts []client.Sca
 	var report client.ScanReport
 	x.report = func() { keyspace.PrintReport(env.Out, report) }
 	return env.WithDatabase(ctx, f.database.Number, func(c *client.Client) error {
+		if f.implied {
+			if err := x.checkNamespaces(ctx, c, opts); err != nil {
+				return err
+			}
+		}
 		items := keyspace.ScanItems(ctx, env.Out, c, keys, f.partial, append(opts, collectionclient.WithElements(), client.WithReport(&report))...)
 		lifetimes, moment := keyspace.Lifetimes{Client: c}, time.Now()
 		return x.write(withoutEphemeral(items, &x.ephemeral), func(item client.Item) time.Duration {
@@ -196,11 +204,26 @@ func (x *exporter) scan(ctx context.Context, keys client.Keys, opts []client.Sca
 	})
 }
 
+// checkNamespaces fails if the cluster has a namespace that a scan of all keys would hide from the user.
+// Nodes refuse a scan of only the namespaces in that case.
+func (x *exporter) checkNamespaces(ctx context.Context, c *client.Client, opts []client.ScanOption) error {
+	opts = append(slices.Clone(opts), client.Piecewise(), client.KeysOnly(), client.Limit(1))
+	if x.flags.partial {
+		opts = append(opts, client.SkipUnavailable(func(shardmap.Arc, error) {})) // the export reports them
+	}
+	for _, err := range c.Scan(ctx, client.Prefix(database.Namespaces.Prefix(nil)), opts...) {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // explain adds a hint to the error of a scan.
 func (x *exporter) explain(err error) error {
 	if x.flags.implied && x.records == 0 && errors.Is(err, client.ErrDenied) {
 		return &exit.Error{Code: exit.Unauthenticated, Err: fmt.Errorf("export all databases: %w", err),
-			Hint: "pass --database 0 or a PREFIX to export only keys that you may read"}
+			Hint: "pass --database 0 or a PREFIX to export only keys that you may read; --database all leaves out only the etcd namespaces"}
 	}
 	return keyspace.SuggestRestart(err)
 }
@@ -257,7 +280,7 @@ func (f exportFlags) described(args []string) (o output.Object) {
 func noteNoExport(out *output.Printer, f exportFlags, prefix string) {
 	switch {
 	case f.file == "" && filepath.Ext(prefix) != "":
-		out.Note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, prefix)
+		out.Note("no key starts with %q; to write to a file, run: kvctl export --file %s", prefix, output.ShellQuote(prefix))
 	case strings.Contains(prefix, "*"):
 		keyspace.NotePattern(out, f.Coding, []string{prefix}, "omit PREFIX to select all keys")
 	default:

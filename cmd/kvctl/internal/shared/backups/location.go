@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/output"
 )
 
 var (
@@ -83,7 +84,7 @@ func Find(ctx context.Context, getenv func(string) string, place, id string) (lo
 	}
 	m, err := backup.Find(ctx, from, id)
 	if several := (*backup.SeveralError)(nil); errors.As(err, &several) {
-		return nil, nil, exit.Usagef("choose one with --id; kvctl backup list --from "+place+" lists all backups", "%s: %w", place, err)
+		return nil, nil, exit.Usagef("choose one with --id; kvctl backup list --from "+output.ShellQuote(place)+" lists all backups", "%s: %w", place, err)
 	}
 	if errors.Is(err, backup.ErrNone) || errors.Is(err, fs.ErrNotExist) {
 		err = &exit.Error{Code: exit.NotFound, Err: fmt.Errorf("%s: %w", place, err), Hint: "kvctl backup list --from " + place + " lists the available backups"}
