@@ -1,8 +1,6 @@
 package collection
 
-import "github.com/ringfort/ringfort/internal/mvcc"
-
-// This file is for the code that guards, compares and repairs stored namespaces.
+// This file is for the code that guards and repairs stored namespaces.
 
 // TypeOfCommand returns the type of collection that an encoded command or patch is for. That is None for one
 // that works on all types.
@@ -17,10 +15,6 @@ func TypeOfCommand(command []byte) Type {
 		return c.Spec.Type
 	}
 }
-
-// EqualInCopies reports whether every copy of a collection has this element of a page. The copies of a
-// namespace have their own state, and purge their history at their own pace.
-func (t Type) EqualInCopies(e Element) bool { return t != Namespace || mvcc.OfPresent(e.Name) }
 
 // MarkCopied makes a namespace raise its revision before it serves again (NS4). It reports whether that has
 // changed the head.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/textfile"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/internal/text/exportline"
 )
 
@@ -134,6 +135,11 @@ func (o *pageOrder) end() (err error) {
 
 // checksum identifies the content of a collection, however it is divided into pages.
 type checksum struct {
+	content content
+	present mvcc.Present // the copies of a namespace have their own state, and purge their history at their own pace
+}
+
+type content struct {
 	of         collection.Type
 	incomplete bool
 	count      int64
@@ -141,10 +147,11 @@ type checksum struct {
 	elements   [sha256.Size]byte
 }
 
-func (c *checksum) add(page *collection.Patch) {
+func (s *checksum) add(page *collection.Patch) {
+	c := &s.content
 	c.of, c.incomplete, c.lastID = page.Type, page.Incomplete, max(c.lastID, string(page.LastID.Name()))
 	for _, e := range page.Elements {
-		if !page.Type.EqualInCopies(e) {
+		if page.Type == collection.Namespace && !s.present.Includes(e.Name, e.Value) {
 			continue
 		}
 		if page.Type == collection.List { // only the order of its positions matters

@@ -25,6 +25,9 @@
 // I5: a key expires at the time that its record gives, and is not written if that has passed.
 // Only Options.ResumeTTLs revives it.
 //
+// I6: with Options.Keeping, an export replaces no key. A key that it finds must be equal, as for
+// Verify, so that an interrupted import can be repeated.
+//
 // # Goroutines and locks
 //
 // Load and Verify start workers and wait for them before they return. What is

@@ -67,6 +67,9 @@ type Options struct {
 	Failed func(*RecordError)
 	// KeepGoing goes on after an operation that failed or is in doubt.
 	KeepGoing bool
+	// Keeping, if set, returns a store that keeps existing keys. Load writes the records of exports and
+	// namespaces to that one, and fails with ErrDifferent for a key that has other contents (I6).
+	Keeping func() Store
 	// Distinct says that no key has two records, so that Verify need not remember them.
 	Distinct bool
 	// Acks gets a line for every acknowledged record, at once. May be nil.
@@ -91,6 +94,9 @@ type Result struct {
 	Seconds      float64 `json:"seconds"`
 	PerSecond    float64 `json:"records_per_second"`
 }
+
+// ErrDifferent is the outcome of a record that would replace other contents; see Options.Keeping.
+var ErrDifferent = errors.New("the key exists with different contents")
 
 // RecordError is why one record was not acknowledged.
 type RecordError struct {
@@ -128,14 +134,41 @@ type loader struct {
 	result Result // under mu
 }
 
-func (l *loader) put(ctx context.Context, r *Record) error {
+// apply writes a record. A copy of the past must find its key absent or equal (I6).
+func (l *loader) apply(ctx context.Context, r *Record) error {
+	if l.opts.Keeping == nil || !r.isCopy() {
+		return l.put(ctx, l.store, r)
+	}
+	outcome := l.put(ctx, l.opts.Keeping(), r)
+	if !errors.Is(outcome, client.ErrConditionFailed) {
+		return outcome
+	}
+	if r.Page != nil {
+		r.Page.whole.sum.add(&r.Page.Patch)
+	}
+	if !r.endsKey() {
+		return outcome
+	}
+	equal, _, err := l.matches(ctx, l.store, r)
+	switch {
+	case equal:
+		return outcome
+	case r.expired(l.opts.Now):
+		return errExpired
+	case err == nil, errors.Is(err, client.ErrWrongType), errors.Is(err, client.ErrNotFound):
+		return ErrDifferent
+	}
+	return err
+}
+
+func (l *loader) put(ctx context.Context, store Store, r *Record) error {
 	if r.Page != nil {
 		whole := r.Page.whole
 		if r.Page.Replace && r.expired(l.opts.Now) {
 			whole.err = errExpired
 		}
 		if whole.err == nil { // otherwise the last page would complete a collection that lacks another
-			whole.version, whole.err = l.store.Patch(ctx, r.Key, r.Page.Patch, r.expiry(), whole.version)
+			whole.version, whole.err = store.Patch(ctx, r.Key, r.Page.Patch, r.expiry(), whole.version)
 		}
 		return whole.err
 	}
@@ -144,11 +177,11 @@ func (l *loader) put(ctx context.Context, r *Record) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.opts.Timeout)
 	defer cancel()
-	return l.store.Put(ctx, r.Key, r.Value, r.expiry())
+	return store.Put(ctx, r.Key, r.Value, r.expiry())
 }
 
 func (l *loader) write(ctx context.Context, r *Record) {
-	err := l.put(ctx, r)
+	err := l.apply(ctx, r)
 	var ackErr error
 	if err == nil && l.opts.Acks != nil && r.endsKey() {
 		ackErr = l.opts.Acks.Append(r)

@@ -131,6 +131,7 @@ func (o *objects) object() (*Record, error) {
 		return nil, err
 	}
 	record.Line = line
+	record.exported = o.marks.begun > 0
 	if record.Expires.IsZero() && record.TTL > 0 && !o.marks.time.IsZero() { // older exports have only ttl_ms
 		record.Expires = o.marks.time.Add(record.TTL)
 	}

@@ -27,6 +27,7 @@ type Record struct {
 
 	db        *database.Number // nil unless the line names one; Reader.Next returns stored keys
 	namespace string           // partition and namespace of a Consul entry
+	exported  bool             // the record is between the first and the last line of an export
 	done      func()           // of its admission by a pacer
 }
 
@@ -39,6 +40,11 @@ func (r *Record) bytes() int {
 		}
 	}
 	return size
+}
+
+// isCopy reports whether the record is known to be a copy of the past. Nobody writes a namespace by hand.
+func (r *Record) isCopy() bool {
+	return r.exported || r.Page != nil && r.Page.Type == collection.Namespace
 }
 
 func (r *Record) setDatabase(text string) error {

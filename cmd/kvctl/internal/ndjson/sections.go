@@ -99,6 +99,9 @@ func (in *interleaved) Next() (*Record, error) {
 	if err == io.EOF {
 		err = &IncompleteError{Line: p.reader.in.line, Err: fmt.Errorf("the file was truncated during the import: at least %d records are missing", p.left)}
 	}
+	if record != nil {
+		record.exported = true // only the first part has read the first line
+	}
 	if p.left--; p.left == 0 {
 		in.parts = slices.Delete(in.parts, in.turn, in.turn+1)
 	}

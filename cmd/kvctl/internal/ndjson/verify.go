@@ -122,7 +122,7 @@ func (v *verifier) compare(ctx context.Context, r *Record) {
 	if v.isSettled(r, key) || !r.endsKey() {
 		return
 	}
-	isEqual, size, err := v.matches(ctx, r)
+	isEqual, size, err := v.matches(ctx, v.store, r)
 	if errors.Is(err, client.ErrWrongType) {
 		size, err = otherContent, nil
 	}
@@ -152,14 +152,14 @@ func (v *verifier) compare(ctx context.Context, r *Record) {
 const otherContent = -1
 
 // matches compares a key with its record, or with all lines of the collection that the record ends.
-func (v *verifier) matches(ctx context.Context, r *Record) (equal bool, size int, err error) {
+func (p *pump) matches(ctx context.Context, store Store, r *Record) (equal bool, size int, err error) {
 	if r.Page != nil {
-		stored, err := sumStored(ctx, v.store, r.Key)
-		return err == nil && stored == r.Page.whole.sum, otherContent, err
+		stored, err := sumStored(ctx, store, r.Key)
+		return err == nil && stored.content == r.Page.whole.sum.content, otherContent, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, v.opts.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, p.opts.Timeout)
 	defer cancel()
-	value, err := v.store.Get(ctx, r.Key)
+	value, err := store.Get(ctx, r.Key)
 	return err == nil && bytes.Equal(value, r.Value), len(value), err
 }
 

@@ -42,7 +42,7 @@ type importFlags struct {
 	database                                   cmdline.DatabaseFlag
 	verifyOnly, skipBad, keepGoing, allowEmpty bool
 	ifAbsent, allowPartial, allowEmptyValues   bool
-	resumeTTLs                                 bool
+	resumeTTLs, overwrite                      bool
 	concurrency                                int
 	inFlight                                   int64
 	rate                                       float64
@@ -71,6 +71,11 @@ The input may be compressed with gzip or zstd. It is UTF-8, or UTF-16 with a byt
 --encoding for other encodings, such as windows-1252. A truncated file from kvctl export --file is
 rejected before anything is written, unless --skip-bad is given. On standard input, truncation is
 detected only after the preceding records are written.
+
+A file from kvctl export --file is a copy of the past, so it replaces nothing. Absent keys are
+written, equal ones are counted as existing, and a key with different contents ends the import with
+exit code 4. --overwrite replaces such keys, and --if-absent skips them. The same applies to an etcd
+namespace in any input. Other records are puts, which replace existing keys.
 
 Records are written concurrently, but writes to the same key stay in order, so the last record wins.
 --if-absent writes only keys that do not exist, so the first record wins and the others are counted
@@ -107,6 +112,11 @@ later record for the same key, which may have been written without being acknowl
 			if err := cmdline.Exclusive(cmd, "if-absent", "verify-only"); err != nil {
 				return err
 			}
+			for _, other := range []string{"if-absent", "verify-only"} {
+				if err := cmdline.Exclusive(cmd, "overwrite", other); err != nil {
+					return err
+				}
+			}
 			if err := f.validate(); err != nil {
 				return err
 			}
@@ -124,6 +134,7 @@ later record for the same key, which may have been written without being acknowl
 	flags.BoolVar(&f.keepGoing, "keep-going", false, "continue after a failed operation")
 	flags.BoolVar(&f.allowEmpty, "allow-empty", false, "accept input that has no records")
 	flags.BoolVar(&f.ifAbsent, "if-absent", false, "leave existing keys unchanged")
+	flags.BoolVar(&f.overwrite, "overwrite", false, "let an export replace existing keys and namespaces with its older contents")
 	flags.BoolVar(&f.allowPartial, "allow-partial", false, "accept a partial export, or an etcd dump made with --limit or a filter by revision")
 	flags.BoolVar(&f.allowEmptyValues, "allow-empty-values", false, "accept an etcd dump in which every value is empty")
 	flags.BoolVar(&f.resumeTTLs, "resume-ttls", false, "give each key the TTL that it had left when it was exported, even if it has expired since")
@@ -209,9 +220,7 @@ func runImport(ctx context.Context, env *cmdenv.Env, f importFlags, name string)
 	}
 	bar := env.Out.NewBar(what, input.Size, true)
 	opts.Progress = bar.Add
-	to := records{
-		target: restores.ClusterTarget{Client: c, Timeout: opts.Timeout, IfAbsent: f.ifAbsent},
-	}
+	to := records{restores.ClusterTarget{Client: c, Timeout: opts.Timeout}}
 	if f.verifyOnly {
 		return verifyImport(ctx, env.Out, f, input, to, opts, bar)
 	}
@@ -281,12 +290,22 @@ func noteFirst(out *output.Printer, more string) func(format string, args ...any
 	}
 }
 
-func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.File, to ndjson.Store, opts ndjson.Options, bar *output.Bar) error {
+func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.File, to records, opts ndjson.Options, bar *output.Bar) error {
 	out := env.Out
+	var unfinished sync.Map
+	defer warnUnfinished(out, &unfinished)
 	var deletes *deleteWatch
+	keeping := sync.OnceValue(func() ndjson.Store { // most input that is not an export never needs it
+		cautious := to
+		cautious.target.IfAbsent = true
+		deletes = watchDeletes(ctx, env, cautious)
+		return unfinishedKeys{deletes, &unfinished}
+	})
+	var store ndjson.Store = unfinishedKeys{to, &unfinished}
 	if f.ifAbsent {
-		deletes = watchDeletes(ctx, env, to)
-		to = deletes
+		store = keeping()
+	} else if !f.overwrite {
+		opts.Keeping = keeping
 	}
 	if f.acks != "" {
 		file, err := os.OpenFile(f.acks, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -296,9 +315,7 @@ func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.
 		defer file.Close()
 		opts.Acks = ndjson.NewAcks(file)
 	}
-	unfinished := &unfinishedKeys{Store: to}
-	defer warnUnfinished(out, unfinished)
-	result, err := ndjson.Load(ctx, input, unfinished, opts)
+	result, err := ndjson.Load(ctx, input, store, opts)
 	err = textinput.InFile(input.Name, err)
 	bar.Finish()
 	if out.WantsJSON() {
@@ -309,7 +326,7 @@ func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.
 	out.Note("%s: %s acknowledged, %d failed, %d in doubt, %s; %s in %.1f s, %s records/s",
 		english.Plural(result.Records, "record", ""), humanize.Comma(int64(result.Acknowledged)), result.Failed, result.InDoubt,
 		english.Plural(result.BadLines, "bad line", ""), humanize.IBytes(uint64(result.Bytes)), result.Seconds, humanize.Comma(int64(result.PerSecond)))
-	if f.ifAbsent {
+	if f.ifAbsent || result.Existing > 0 {
 		out.Note("existing keys left unchanged: %s", humanize.Comma(int64(result.Existing)))
 	}
 	if result.Expired > 0 {
@@ -321,7 +338,7 @@ func load(ctx context.Context, env *cmdenv.Env, f importFlags, input *textinput.
 	if result.InDoubt > 0 {
 		return &exit.Error{Code: exit.OutcomeUnknown, Err: err, Hint: "run the import again: it is safe to write the same values twice"}
 	}
-	if err == nil && f.ifAbsent && result.Existing > 0 && deletes.endangersSkipped(ctx, env) {
+	if err == nil && result.Existing > 0 && deletes.endangersSkipped(ctx, env) {
 		return clusterops.ErrSkippedBesideDelete
 	}
 	return importError(f, input, err, result.Records, result.BadLines-result.Leased, result.Exports)
@@ -375,7 +392,11 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 // a lease, which are no sign of a wrong format.
 func importError(f importFlags, input *textinput.File, err error, records, badLines, exports int) error {
 	const forms = "the messages above say why the others were skipped; see docs/develop/import.md for the supported formats"
+	failed, _ := errors.AsType[*ndjson.RecordError](err)
 	switch {
+	case errors.Is(err, ndjson.ErrDifferent):
+		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%s: %w", output.DescribeKey(failed.Key), err),
+			Hint: "add --if-absent to import only the keys that are missing, or --overwrite to replace the existing keys with those of the export too"}
 	case errors.Is(err, client.ErrTooLarge):
 		return exit.Usagef("raise max-value-bytes or max-key-bytes with kvctl settings set; --keep-going imports the other records", "%w", err)
 	case err != nil && records > badLines:

@@ -18,7 +18,7 @@ import (
 	"github.com/ringfort/ringfort/shardmap"
 )
 
-// deleteWatch is a store that notices when --if-absent skips a key that a delete job may then remove.
+// deleteWatch is a store that notices when an import skips a key that a delete job may then remove.
 type deleteWatch struct {
 	ndjson.Store
 	ranges  map[string]keyrange.Range // of the jobs that ran when the import began, by ID

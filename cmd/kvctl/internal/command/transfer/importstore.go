@@ -58,10 +58,10 @@ func (r records) Page(ctx context.Context, key string, cursor []byte) (collectio
 // unfinishedKeys is a store that remembers the collections that an import has begun but not completed.
 type unfinishedKeys struct {
 	ndjson.Store
-	keys sync.Map // of stored keys
+	keys *sync.Map // of stored keys
 }
 
-func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection.Patch, expiry exportline.Expiry, version uint64) (uint64, error) {
+func (u unfinishedKeys) Patch(ctx context.Context, key string, patch collection.Patch, expiry exportline.Expiry, version uint64) (uint64, error) {
 	version, err := u.Store.Patch(ctx, key, patch, expiry, version)
 	switch {
 	case err == nil && !patch.Incomplete:
@@ -72,8 +72,8 @@ func (u *unfinishedKeys) Patch(ctx context.Context, key string, patch collection
 	return version, err
 }
 
-func warnUnfinished(out *output.Printer, u *unfinishedKeys) {
-	for key := range u.keys.Range {
+func warnUnfinished(out *output.Printer, keys *sync.Map) {
+	for key := range keys.Range {
 		out.Note("warning: %s may hold only a part of its collection, and then refuses commands; repeat the import or delete the key",
 			output.DescribeKey(key.(string)))
 	}

@@ -199,7 +199,8 @@ func TestANamespaceRoundTripsThroughExportsAndDumps(t *testing.T) {
 		from.cluster.Servers[0].Stop()
 		var dumped strings.Builder
 		from.must(dump.Shard(&dumped, from.cluster.Servers[0].Image(), "/data", 2, time.Now()))
-		to.load(exit.OK, dumped.String())
+		to.load(exit.Conflict, dumped.String())
+		to.load(exit.OK, dumped.String(), "--overwrite")
 		to.etcd("app").WantRaised(want, seen)
 	})
 }

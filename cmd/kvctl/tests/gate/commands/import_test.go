@@ -50,7 +50,7 @@ func lastRecords(all []importRecord) map[string]importRecord {
 
 // tryImport returns the exit code and the messages of an import.
 func (s site) tryImport(f importFile, piped bool) (int, string) {
-	args := []string{"import", "-", "--endpoints", s.cluster.Servers[0].Address()}
+	args := []string{"import", "-", "--overwrite", "--endpoints", s.cluster.Servers[0].Address()} // the files repeat keys
 	if !piped {
 		args[1] = s.writeInput(string(f.content))
 	}
