@@ -37,7 +37,7 @@ func StartSecure(tb testing.TB, o Options, roles ...*adminv1.AccessRole) *Cluste
 		hosts = append(hosts, fmt.Sprintf("n%d.test", i+1))
 	}
 	audit := new(Audit)
-	o.Certs, o.Audit = testcert.Dir(tb, hosts, users), audit.log
+	o.Certs, o.Audit = testcert.Dir(tb, hosts, users), audit.Log
 
 	c := Start(tb, o)
 	c.Audit, c.roles = audit, roles
@@ -117,12 +117,15 @@ type Audit struct {
 // AuditLine is one line of an audit log.
 type AuditLine struct {
 	User, Via, From, Call, Right string
-	Database                     string
+	Database, Key                string
+	Namespace                    string
+	AllKeys                      bool `json:"all_keys"`
 	OK                           bool
 	Request                      json.RawMessage
 }
 
-func (a *Audit) log(int) *auth.AuditLog {
+// Log is an Options.Audit that writes here.
+func (a *Audit) Log(int) *auth.AuditLog {
 	return &auth.AuditLog{Queue: a, Write: func(line []byte) error {
 		_, err := a.Write(line)
 		return err
