@@ -92,8 +92,8 @@ func (c *redisClient) pipeline(draw func() history.Op) {
 
 // replaceIfUntouched is a compare-and-set with WATCH.
 func (c *redisClient) replaceIfUntouched(key string) {
-	// WATCH does not notice that an absent key was created and deleted again, so the value that is read
-	// after it need not be the one that it guards. It is if the key had it before too: values are unique.
+	// WATCH in release 0.9.0 does not notice that an absent key was created and deleted again, so the value that
+	// is read after it need not be the one that it guards. It is if the key had it before too: values are unique.
 	before := c.record([]history.Op{{Kind: history.Get, Key: key}}, func(ctx context.Context) ([]respclient.Reply, error) {
 		reply, err := c.resp.Do(ctx, "GET", key)
 		if err != nil {

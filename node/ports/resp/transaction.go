@@ -37,7 +37,18 @@ type transaction struct {
 	requests []queuedRequest
 	bytes    int
 	watched  []*kvv1.Compare
+	absent   []absentKey // those of the watched keys that did not exist
 }
+
+// absentKey has no version that could show that it was created and deleted again. The change history after a
+// version of its shard shows that.
+type absentKey struct {
+	key   []byte
+	since uint64
+}
+
+// rangeOverhead is about the memory of the range with which EXEC checks such a key, without its bounds.
+const rangeOverhead = 384
 
 type queuedRequest struct {
 	command *command.Command // nil for UNWATCH, which has no effect there
@@ -151,6 +162,9 @@ func (c *conn) watch(args [][]byte) protocol.Value {
 		// The list is sorted, so that watching many keys does not compare all pairs.
 		if at, found := slices.BinarySearchFunc(t.watched, key, func(w *kvv1.Compare, key []byte) int { return bytes.Compare(w.Key, key) }); !found {
 			t.watched = slices.Insert(t.watched, at, command.Unchanged(key, answers[i].Version))
+			if !answers[i].Found {
+				t.absent = append(t.absent, absentKey{key, answers[i].ShardVersion})
+			}
 		}
 	}
 	return protocol.OK
@@ -219,12 +233,19 @@ func (c *conn) stepOf(t *transaction) engine.Command {
 	cmd := engine.Command{Keys: keys, Bytes: t.bytes, CrossSlot: crossSlot}
 	cmd.Writes = slices.ContainsFunc(plans, func(p command.Plan) bool { return p.Writes() || p.Apply != nil })
 	body := &engine.Transaction{Plans: plans, Watched: watched}
+	for _, a := range t.absent {
+		if err := c.requestMemory.Reserve(rangeOverhead + 2*len(a.key)); err != nil {
+			return engine.Finished(nil, command.Failure(err))
+		}
+		body.Absent = append(body.Absent, command.RangeOfKey(a.key, a.since))
+	}
 	cmd.Transaction = body
 	cmd.Plan.Apply = func(v *command.View) protocol.Value {
 		if i := slices.IndexFunc(watched, func(w *kvv1.Compare) bool { return v.Version(w.Key) != w.Version }); i >= 0 {
 			body.Changed = watched[i].Key
 			return protocol.NullArray
 		}
+		v.Watch(body.Absent)
 		ctx, stop := timelimit.Start(v.Context(c.life))
 		defer stop()
 		return v.RunAll(ctx, plans)

@@ -46,7 +46,9 @@ var (
 	longMembers = &rule{name: "first 1,024 bytes", tolerates: elementOrder.tolerates}
 
 	// For WATCH in Redis, every LTRIM of a list is a change.
-	idleTrim = &rule{name: "LTRIM that removes nothing", tolerates: absentWatch.tolerates}
+	idleTrim = &rule{name: "LTRIM that removes nothing", tolerates: func(_ command, ringfort, redis reply, _ time.Duration) bool {
+		return ringfort.isArray() && redis.isNull()
+	}}
 
 	// Redis 7.0 accepts this rank, although it cannot be negated.
 	lowestRank = &rule{name: "rank -2^63", tolerates: func(c command, ringfort, _ reply, _ time.Duration) bool {

@@ -90,16 +90,11 @@ var (
 		}
 		return slices.Equal(ringfort.texts(), []string{"-128", "0"})
 	}}
-
-	// WATCH compares versions, and an absent key has none.
-	absentWatch = &rule{name: "watched absent key", tolerates: func(_ command, ringfort, redis reply, _ time.Duration) bool {
-		return ringfort.isArray() && redis.isNull()
-	}}
 )
 
 var rules = []*rule{
 	keySize, valueSize, longTTL, keyCount, keyCommands, allKeys, refusedSelect, unknownDatabase,
-	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow, absentWatch,
+	elapsedTime, keyOrder, scriptCache, luaRemainder, fieldOverflow,
 	elementOrder, randomElements, approximateTrim, generatedID, negativeZero, longMembers, lowestRank, idleTrim,
 	blockingInScript, invalidID, groupTimes, watchedGroup, invalidGroupID, scannedScore, budget,
 }

@@ -88,7 +88,7 @@ func (g *generator) transaction() []command {
 }
 
 // watchedTransaction has one command between WATCH and MULTI, which may or may not change a watched
-// key. Two commands could fall under absentWatch.
+// key.
 func (g *generator) watchedTransaction() []command {
 	g.watching = true
 	defer func() { g.watching = false }()
@@ -177,5 +177,5 @@ func (g *generator) limitCase(n int, k string) []command {
 	case 11: // A key that existed counts as changed even if it gets its value back.
 		return []command{c("SET", k, "v"), c("WATCH", k), c("DEL", k), c("SET", k, "v"), c("MULTI"), c("GET", k), c("EXEC")}
 	}
-	return []command{c("DEL", k), c("WATCH", k), c("SET", k, "v"), c("DEL", k), c("MULTI"), c("GET", k), c("EXEC").under(absentWatch)}
+	return []command{c("DEL", k), c("WATCH", k), c("SET", k, "v"), c("DEL", k), c("MULTI"), c("GET", k), c("EXEC")}
 }

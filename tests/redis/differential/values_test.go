@@ -163,7 +163,7 @@ func (g *generator) deadline(unit time.Duration) string {
 	switch {
 	case g.oneIn(8):
 		return g.badTime(unit)
-	case g.oneIn(12) && !g.watching: // Setting an absent key with a past deadline falls under absentWatch.
+	case g.oneIn(12):
 		return g.pick("1", "1000000")
 	}
 	at := firstDeadline.Add(time.Duration(g.IntN(12)) * 250 * time.Millisecond).Add(time.Duration(g.IntN(2)) * -time.Millisecond)

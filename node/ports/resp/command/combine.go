@@ -15,8 +15,9 @@ import (
 // from later commands if an absolute expiration time is already past. A leader change can lose the values that
 // leaves return, so a transaction such as GET and DEL, whose values cannot be read again, takes a view too.
 // So does one that returns elements and writes in several slots.
-func Combine(plans []Plan, watched []*kvv1.Compare) (Plan, bool) {
-	txn := &kvv1.Txn{Compares: watched, RefuseOutdated: len(watched) > 0}
+func Combine(plans []Plan, watched []*kvv1.Compare, absent []*kvv1.KeyRange) (Plan, bool) {
+	txn := &kvv1.Txn{Compares: slices.Clip(watched), RefuseOutdated: len(watched) > 0}
+	requireUnchanged(txn, absent)
 	compound := false // it has a command such as DEL or MSET
 	for _, p := range plans {
 		for _, op := range p.Ops {

@@ -125,7 +125,7 @@ func TestOnlyUnconditionalWritesAreCombined(t *testing.T) {
 		"get a; del a":                     false,
 		"incr a; del b":                    true,
 	} {
-		if _, combined := Combine(mustCompile(t, requests), nil); combined != want {
+		if _, combined := Combine(mustCompile(t, requests), nil, nil); combined != want {
 			t.Errorf("%s: want %t", requests, want)
 		}
 	}

@@ -42,6 +42,14 @@ func transaction(txn *kvv1.Txn) *kvv1.Operation {
 	return op
 }
 
+// requireUnchanged adds comparisons of ranges. They are false if the change history cannot tell.
+func requireUnchanged(txn *kvv1.Txn, ranges []*kvv1.KeyRange) {
+	for _, r := range ranges {
+		txn.Compares = append(txn.Compares, &kvv1.Compare{Kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, Range: r})
+		txn.Optimistic = true
+	}
+}
+
 // LockingRead returns a transaction that runs reads at one moment.
 func LockingRead(reads []*kvv1.Operation) *kvv1.Operation {
 	txn := &kvv1.Txn{}
@@ -112,7 +120,10 @@ func shardVersion(a *kvv1.Answer, key []byte) uint64 {
 func Outdated(a *kvv1.Answer) bool { return a.Error.GetOutdatedCompare() != 0 }
 
 // ChangedKey returns the key of a comparison that has failed, or nil.
-func ChangedKey(txn *kvv1.Txn, a *kvv1.Answer) []byte {
+func ChangedKey(txn *kvv1.Txn, a *kvv1.Answer) []byte { return failedCompare(txn, a).GetKey() }
+
+// failedCompare returns a comparison that has failed, or nil.
+func failedCompare(txn *kvv1.Txn, a *kvv1.Answer) *kvv1.Compare {
 	n := a.Error.GetOutdatedCompare()
 	if a.Error == nil && a.Otherwise {
 		n = a.Part
@@ -120,5 +131,5 @@ func ChangedKey(txn *kvv1.Txn, a *kvv1.Answer) []byte {
 	if n == 0 || int(n) > len(txn.Compares) {
 		return nil
 	}
-	return txn.Compares[n-1].Key
+	return txn.Compares[n-1]
 }

@@ -37,7 +37,8 @@ type View struct {
 	kept    int             // counts the replies with strings; see charge
 	lazyReads
 	surveys
-	unchecked bool // see RunUnchecked
+	unchecked bool             // see RunUnchecked
+	watched   []*kvv1.KeyRange // see Watch
 }
 
 // item is the state of a key. Its value is never modified in place.
@@ -165,15 +166,13 @@ func (v *View) Verify() *kvv1.Operation {
 	if parts(txn) == 0 {
 		return nil
 	}
-	for _, r := range v.ranges {
-		txn.Compares = append(txn.Compares, &kvv1.Compare{Kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, Range: r})
-		txn.Optimistic = true
-	}
+	requireUnchanged(txn, v.ranges)
+	requireUnchanged(txn, v.watched)
 	// Reading again in the same log entry spares a retry one round trip. Without that, a node that is
 	// not the leader would lose every race for a busy key. Across slots it would cost more than it saves,
 	// because every shard would be locked even after a comparison has failed. These reads count toward
 	// the shard's limits whichever branch it takes.
-	oneSlot := OneSlot(v.keys) && len(v.ranges) == 0
+	oneSlot := OneSlot(v.keys) && len(v.ranges)+len(v.watched) == 0
 	if len(txn.Compares) > 0 && !v.undeclared && parts(txn)+len(v.keys) <= txnsize.SmallParts && v.stored <= state.MaxTxnRead && oneSlot {
 		for _, e := range v.entries {
 			txn.Otherwise = append(txn.Otherwise, leafOf(Load(e.key)))

@@ -117,11 +117,8 @@ func (g *group) attempt() (again bool) {
 		return true
 	}
 	txn := g.transactionOf(view)
-	switch {
-	case txn == nil && len(view.Surveyed()) > 0 && !view.Aborted().IsError():
-		return g.confirmSurveys(view)
-	case txn == nil:
-		return g.confirm(view)
+	if txn == nil {
+		return g.confirmWithoutCommit(view)
 	}
 	if problem := command.CheckSize(txn); problem.IsError() {
 		view.Abort(problem)
@@ -129,6 +126,20 @@ func (g *group) attempt() (again bool) {
 		return g.confirm(view) // the size depends on what was read
 	}
 	return g.commit(view, txn)
+}
+
+// confirmWithoutCommit confirms the keys and ranges that a view has read, and then its watches.
+func (g *group) confirmWithoutCommit(view *command.View) (again bool) {
+	if len(view.Surveyed()) > 0 && !view.Aborted().IsError() {
+		again = g.confirmSurveys(view)
+	} else {
+		again = g.confirm(view)
+	}
+	if !again && len(view.Watched()) > 0 { // a transaction with watches runs alone
+		r := &g.alone.results[0]
+		g.turn.await(func() { r.reply = g.alone.session.unlessChanged(view.Watched(), r.reply) })
+	}
+	return again
 }
 
 // load reads the keys, unless the last attempt has left their answers.
@@ -216,6 +227,8 @@ func (g *group) commit(view *command.View, txn *kvv1.Operation) (again bool) {
 	var answer *kvv1.Answer
 	g.turn.await(func() { answer = g.send(txn) })
 	switch {
+	case view.WatchFailed(txn.Txn, answer):
+		g.alone.results = []result{{reply: protocol.NullArray}}
 	case command.Conflict(answer):
 		g.noteConflict(txn.Txn, answer)
 		g.loseRace(view, command.LeafAnswers(txn.Txn, answer))

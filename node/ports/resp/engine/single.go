@@ -29,7 +29,8 @@ var errContention = protocol.Errorf("TRYAGAIN other clients kept changing the ke
 type Transaction struct {
 	Plans   []command.Plan
 	Watched []*kvv1.Compare
-	Changed []byte // after a null reply: a watched key that has changed, if that is known
+	Absent  []*kvv1.KeyRange // one for each watched key that did not exist
+	Changed []byte           // after a null reply: a watched key that has changed, if that is known
 }
 
 // combinable reports whether there is a transaction that may need no view when it runs by itself.
@@ -65,11 +66,11 @@ func (s *Session) runTransaction(c *Command) protocol.Value {
 		answers, problem := s.readAtOneMoment(plan.Ops, 0)
 		switch {
 		case !problem.IsError():
-			return plan.Finish(answers)
+			return s.unlessChanged(t.Absent, plan.Finish(answers))
 		case !command.IsWrongType(problem): // on a view, that fails only its own command
 			return problem
 		}
-	} else if plan, combined := command.Combine(t.Plans, t.Watched); combined {
+	} else if plan, combined := command.Combine(t.Plans, t.Watched, t.Absent); combined {
 		answers := s.forward(plan.Ops)
 		if t.Changed = command.ChangedKey(plan.Ops[0].Txn, answers[0]); t.Changed != nil {
 			return protocol.NullArray
@@ -85,6 +86,21 @@ func (s *Session) runTransaction(c *Command) protocol.Value {
 	}
 	c.Transaction = nil // from here on, it is like a script
 	return s.runSingle(c, executor.Mode{}, len(t.Watched) == 0)
+}
+
+// unlessChanged returns the reply of a transaction that has committed nothing, or null if one of its absent
+// keys has changed. The check follows its reads, so they held at a moment when the watches did too.
+func (s *Session) unlessChanged(absent []*kvv1.KeyRange, reply protocol.Value) protocol.Value {
+	if len(absent) == 0 || reply.IsError() {
+		return reply
+	}
+	switch unchanged, err := s.executor.Unchanged(s.client.Context(), absent); {
+	case err != nil:
+		return command.Failure(err)
+	case !unchanged:
+		return protocol.NullArray
+	}
+	return reply
 }
 
 // runSingle runs a command in the queue of its family or of one key, since all but one of the commands on a
