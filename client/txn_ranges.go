@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"math"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -21,8 +22,8 @@ func Empty(keys Keys) Compare {
 // [ScanReport.Token] is since. If the change history cannot tell, Commit returns [ErrCompacted] and
 // applies nothing. The rules of [Empty] apply.
 //
-// A key that the scan has seen counts as removed as soon as it expires. That takes up to a second longer if the
-// token was parsed from text, or if the scan had other keys or did not show one moment.
+// A key counts as removed as soon as it expires. The shards have to look for such a key if the token was parsed
+// from text, or if the scan had other keys or did not show one moment, which makes the commit slower.
 func Unchanged(keys Keys, since Token) Compare {
 	c := Compare{kind: kvv1.CompareKind_COMPARE_KIND_RANGE_UNCHANGED, key: keys.from, of: &rangeRead{keys: keys, since: since}}
 	if since.expirations != nil && since.expirations.keys == keys {
@@ -70,6 +71,10 @@ func (b *txnBuilder) addRanges(c *call, pb *kvv1.Txn) {
 		}
 		sent := pb.Compares[i].Range
 		sent.FirstExpirations = compare.expirations.proto()
+		if compare.expirations != nil && len(sent.FirstExpirations) == 0 && !b.txn.optimistic {
+			// The scan has seen no TTL, so the shards need not look for an expired key.
+			sent.FirstExpirations = []*kvv1.ArcVersion{{Arc: &kvv1.Arc{To: shardmap.Slots}, Version: math.MaxUint64}}
+		}
 		if pb.SharedVersions != nil && len(sent.Versions) > 1 {
 			sent.Versions = nil
 			b.parts += txnsize.RangeParts

@@ -2351,7 +2351,8 @@ type KeyRange struct {
 	// Between nodes only. The node that receives a request sets it to the database of the call.
 	Database uint32 `protobuf:"varint,5,opt,name=database,proto3" json:"database,omitempty"`
 	// The first_expirations of the scan, in any order. The range counts as changed once a shard that is
-	// checked has reached one of its times, even if the expired key has not been removed yet.
+	// checked has reached one of its times, even if the expired key has not been removed yet. Without any,
+	// the shards look for an expired key in the range, unless the transaction is optimistic.
 	FirstExpirations []*ArcVersion `protobuf:"bytes,6,rep,name=first_expirations,json=firstExpirations,proto3" json:"first_expirations,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

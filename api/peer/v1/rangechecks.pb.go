@@ -172,8 +172,10 @@ type CheckReplicasRequest struct {
 	Window      []*v1.ArcVersion `protobuf:"bytes,7,rep,name=window,proto3" json:"window,omitempty"`
 	// The versions of each RANGE_UNCHANGED comparison that has none.
 	SharedVersions []*v1.ArcVersion `protobuf:"bytes,8,rep,name=shared_versions,json=sharedVersions,proto3" json:"shared_versions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// An expired key makes a RANGE_UNCHANGED comparison without first_expirations false.
+	FindsExpired  bool `protobuf:"varint,9,opt,name=finds_expired,json=findsExpired,proto3" json:"finds_expired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckReplicasRequest) Reset() {
@@ -262,6 +264,13 @@ func (x *CheckReplicasRequest) GetSharedVersions() []*v1.ArcVersion {
 	return nil
 }
 
+func (x *CheckReplicasRequest) GetFindsExpired() bool {
+	if x != nil {
+		return x.FindsExpired
+	}
+	return false
+}
+
 type CheckReplicasResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Result *v1.CheckResponse      `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
@@ -325,7 +334,7 @@ const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"\x12ChargeHoldResponse\"M\n" +
 	"\x0fTakeTurnRequest\x12&\n" +
 	"\x04hold\x18\x01 \x01(\v2\x12.kv.v1.HoldRequestR\x04hold\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\"\xc9\x02\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\xee\x02\n" +
 	"\x14CheckReplicasRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12 \n" +
@@ -337,7 +346,8 @@ const file_peer_v1_rangechecks_proto_rawDesc = "" +
 	"lockWaitUs\x12!\n" +
 	"\fwants_window\x18\x06 \x01(\bR\vwantsWindow\x12)\n" +
 	"\x06window\x18\a \x03(\v2\x11.kv.v1.ArcVersionR\x06window\x12:\n" +
-	"\x0fshared_versions\x18\b \x03(\v2\x11.kv.v1.ArcVersionR\x0esharedVersions\"r\n" +
+	"\x0fshared_versions\x18\b \x03(\v2\x11.kv.v1.ArcVersionR\x0esharedVersions\x12#\n" +
+	"\rfinds_expired\x18\t \x01(\bR\ffindsExpired\"r\n" +
 	"\x15CheckReplicasResponse\x12,\n" +
 	"\x06result\x18\x01 \x01(\v2\x14.kv.v1.CheckResponseR\x06result\x12+\n" +
 	"\achecked\x18\x02 \x03(\v2\x11.kv.v1.ArcVersionR\achecked2\x99\x02\n" +

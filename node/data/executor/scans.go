@@ -59,20 +59,6 @@ func (e *Executor) Count(ctx context.Context, keys client.Keys, opts ...client.S
 	return n, fromClient(err)
 }
 
-// ScanKeys yields the selected keys in some slots, in slot order and without their values.
-func (e *Executor) ScanKeys(ctx context.Context, keys client.Keys, slots []shardmap.Arc, opts ...client.ScanOption) iter.Seq2[string, error] {
-	opts = append([]client.ScanOption{client.BySlot(), client.KeysOnly()}, opts...)
-	return func(yield func(string, error) bool) {
-		for _, arc := range slots {
-			for item, err := range e.Scan(ctx, keys.InSlots(arc), opts...) {
-				if !yield(item.Key, err) || err != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
 // DeleteRange deletes the selected keys in some slots one by one, and is audited as a range delete. It
 // returns the number of deletes that were acknowledged, even with an error. Only an error of kind
 // OutcomeUnknown can mean that keys are gone (X4).

@@ -177,6 +177,7 @@ func (b *writeBatch) rangeCheck(t *kvv1.Txn) txn.RangeCheck {
 	return func(ctx context.Context, attempt state.AttemptID, lockWait time.Duration) (failed int, err error) {
 		req, began := rangecheck.Request{Attempt: attempt, LockWait: lockWait}, time.Now()
 		req.Shared = rangecheck.SharedVersionsOf(t)
+		req.FindsExpired = !t.Optimistic // Update and scripts always name the first expirations
 		var numbers []int
 		for i, c := range t.Compares {
 			if kvop.IsRange(c) {

@@ -54,6 +54,8 @@ type Request struct {
 	Attempt state.AttemptID
 	// LockWait is how long it may wait for the locks of transactions with higher IDs.
 	LockWait time.Duration
+	// FindsExpired makes an expired key a change for each condition that has no FirstExpirations (EV1).
+	FindsExpired bool
 	// WindowSlots asks for Result.Window, which has at least these slots.
 	WindowSlots []shardmap.Arc
 	// Until is the Window of an earlier check. In its slots, locks and later changes do not count.

@@ -46,7 +46,7 @@ func (c *Checker) checkOnPeer(ctx context.Context, req *Request, s share) (Resul
 	}
 	pb := &peerv1.CheckReplicasRequest{ClusterId: c.opts.ClusterID(), Attempt: req.Attempt[:], LockWaitUs: uint64(req.LockWait.Microseconds())}
 	pb.WantsWindow, pb.Window = len(req.WindowSlots) > 0, versionsToProto(req.Until)
-	pb.SharedVersions = versionsToProto(req.Shared)
+	pb.SharedVersions, pb.FindsExpired = versionsToProto(req.Shared), req.FindsExpired
 	for _, arc := range s.slots {
 		pb.Slots = append(pb.Slots, slotsToProto(arc))
 	}
@@ -67,7 +67,7 @@ func (p peerService) CheckReplicas(ctx context.Context, pb *peerv1.CheckReplicas
 		return nil, kverr.New(kverr.WrongCluster, "this node does not belong to cluster %s", pb.ClusterId)
 	}
 	req := &Request{LockWait: time.Duration(pb.LockWaitUs) * time.Microsecond, Until: versionsFromProto(pb.Window)}
-	req.Shared = versionsFromProto(pb.SharedVersions)
+	req.Shared, req.FindsExpired = versionsFromProto(pb.SharedVersions), pb.FindsExpired
 	copy(req.Attempt[:], pb.Attempt)
 	for _, c := range pb.Compares {
 		req.Conditions = append(req.Conditions, ConditionOf(c))

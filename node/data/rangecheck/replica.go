@@ -169,6 +169,9 @@ func tailOf(r Current) (watchhub.Reader, error) {
 
 // evaluate looks for a change, or for a key that none of the writers may delete.
 func (l *localCheck) evaluate(ctx context.Context, r Current, writers []*locks.Lock) (Result, error) {
+	if res, err := l.findExpired(ctx, r); err != nil || res.Verdict == Changed { // first, so that the history has any removal
+		return res, err
+	}
 	tail, err := tailOf(r)
 	if err != nil {
 		return Result{}, err

@@ -115,9 +115,9 @@ func (c *conn) appendKey(found []protocol.Value, key string) ([]protocol.Value, 
 
 // firstKeys returns up to limit keys from the start of some slots.
 func (c *conn) firstKeys(slots shardmap.Arc, limit int) (found []protocol.Value, _ error) {
-	for key, err := range c.opts.Executor.ScanKeys(c.inDatabase(), client.All(), []shardmap.Arc{slots}, client.Piecewise(), client.Limit(limit)) {
+	for item, err := range c.scanPiecewise(c.inDatabase(), client.All().InSlots(slots), client.Limit(limit)) {
 		if err == nil {
-			found, err = c.appendKey(found, key)
+			found, err = c.appendKey(found, item.Key)
 		}
 		if err != nil {
 			return nil, err

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strconv"
 	"time"
@@ -145,6 +146,11 @@ func (c *conn) keysOfType(ctx context.Context, keys []string, wanted typeFilter)
 	return found, nil
 }
 
+// scanPiecewise returns keys without their values, in the order of slots.
+func (c *conn) scanPiecewise(ctx context.Context, keys client.Keys, opts ...client.ScanOption) iter.Seq2[client.Item, error] {
+	return c.opts.Executor.Scan(ctx, keys, append(opts, client.BySlot(), client.KeysOnly(), client.Piecewise())...)
+}
+
 // scanPage returns about o.count keys from a position on, and the position after them.
 func (c *conn) scanPage(ctx context.Context, keys client.Keys, at cursor, o scanOptions) (page []string, next cursor, err error) {
 	arcs := from(c.served(), at.slot)
@@ -154,7 +160,7 @@ func (c *conn) scanPage(ctx context.Context, keys client.Keys, at cursor, o scan
 	for _, arc := range arcs {
 		var report client.ScanReport
 		limit := client.Limit(o.count + 1 - len(page)) // one key more than is wanted shows whether the last slot is complete
-		for key, err := range c.opts.Executor.ScanKeys(ctx, keys, []shardmap.Arc{arc}, client.Piecewise(), limit, client.WithReport(&report)) {
+		for key, err := range o.log.keysOf(c.scanPiecewise(ctx, keys.InSlots(arc), limit, client.WithReport(&report))) {
 			if err != nil {
 				return nil, next, err
 			}
@@ -202,7 +208,7 @@ func (c *conn) slotWindow(ctx context.Context, keys client.Keys, at slotorder.Po
 	}
 	var report client.ScanReport
 	slot := shardmap.Arc{From: at.Slot, To: at.Slot + 1}
-	all := c.opts.Executor.ScanKeys(ctx, keys, []shardmap.Arc{slot}, client.Piecewise(), client.WithReport(&report))
+	all := log.keysOf(c.scanPiecewise(ctx, keys.InSlots(slot), client.WithReport(&report)))
 	window, err := slotorder.Read(all, at.Rank, maxScanPage)
 	log.add(keys, slot, report.Token())
 	return window, err

@@ -1,7 +1,9 @@
 package resp
 
 import (
+	"cmp"
 	"context"
+	"iter"
 	"strings"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
@@ -24,6 +26,39 @@ import (
 type rangeLog struct {
 	database database.Number
 	ranges   []*kvv1.KeyRange
+	// expirations has the first one in each slot, because a piecewise scan does not report them (EV1).
+	expirations map[shardmap.Slot]uint64
+}
+
+// keysOf returns the keys of a piecewise scan, and notes when they expire.
+func (l *rangeLog) keysOf(items iter.Seq2[client.Item, error]) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for item, err := range items {
+			if l != nil && !item.Expires.IsZero() {
+				slot, time := shardmap.SlotOf([]byte(item.Key)), uint64(item.Expires.UnixMicro())
+				l.expirations[slot] = min(cmp.Or(l.expirations[slot], time), time)
+			}
+			if !yield(item.Key, err) {
+				return
+			}
+		}
+	}
+}
+
+// firstExpirations returns the earliest noted time for each part of a position, within some slots.
+func (l *rangeLog) firstExpirations(slots shardmap.Arc, position client.Token) (all []*kvv1.ArcVersion) {
+	for arc := range position.Versions() {
+		var first uint64
+		for slot, time := range l.expirations {
+			if arc.Contains(slot) && slots.Contains(slot) {
+				first = min(cmp.Or(first, time), time)
+			}
+		}
+		if first != 0 {
+			all = append(all, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)}, Version: first})
+		}
+	}
+	return all
 }
 
 // add takes the keys in some slots, which may be none, and the position of the scan that has read them.
@@ -39,7 +74,8 @@ func (l *rangeLog) add(keys client.Keys, slots shardmap.Arc, position client.Tok
 				r.Versions = append(r.Versions, &kvv1.ArcVersion{Arc: &kvv1.Arc{From: uint32(arc.From), To: uint32(arc.To)}, Version: version})
 			}
 		}
-		r.FirstExpirations = clienthooks.FirstExpirations(position).([]*kvv1.ArcVersion)
+		reported := clienthooks.FirstExpirations(position).([]*kvv1.ArcVersion)
+		r.FirstExpirations = append(reported, l.firstExpirations(slots, position)...)
 		l.ranges = append(l.ranges, r)
 	}
 }
@@ -67,7 +103,7 @@ func (c *conn) readStored(limit context.Context, name []byte, read func(context.
 		ctx, cancel := context.WithCancel(c.inDatabase())
 		defer cancel()
 		defer context.AfterFunc(limit, cancel)()
-		log := &rangeLog{database: c.env.Database}
+		log := &rangeLog{database: c.env.Database, expirations: make(map[shardmap.Slot]uint64)}
 		err := read(ctx, log)
 		if limit.Err() != nil {
 			err = kverr.New(kverr.Invalid, "script exceeded its time limit in %s; nothing was written. Use SCAN outside the script", strings.ToUpper(string(name)))

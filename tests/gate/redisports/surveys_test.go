@@ -169,7 +169,12 @@ func TestRP8_ScriptsClearACacheBesideItsWriters(t *testing.T) {
 
 // With some of the TTLs, the session expires while the commit is on its way to the leader.
 func TestEV1_NoScriptCommitsOnAKeyThatAReaderHasMissed(t *testing.T) {
-	const script = "return redis.call('SET', KEYS[1], #redis.call('KEYS', 'session'))"
+	t.Run("KEYS", func(t *testing.T) { raceAnExpiration(t, "redis.call('KEYS', 'session')") })
+	t.Run("SCAN", func(t *testing.T) { raceAnExpiration(t, "redis.call('SCAN', 0, 'MATCH', 'session')[2]") })
+}
+
+func raceAnExpiration(t *testing.T, keys string) {
+	script := "return redis.call('SET', KEYS[1], #" + keys + ")"
 	withCluster(t, nodetest.Options{Latency: 10 * time.Millisecond}, func(t *testing.T, c *cluster) {
 		c.lead("seen", 0)
 		reader, writer := c.connect(plainPort, 0), c.connect(plainPort, 1)
@@ -190,6 +195,11 @@ func TestEV1_NoScriptCommitsOnAKeyThatAReaderHasMissed(t *testing.T) {
 }
 
 func TestRG5_AScriptFinishesWhereKeysExpireAllTheTime(t *testing.T) {
+	t.Run("KEYS", func(t *testing.T) { countExpiringKeys(t, "redis.call('KEYS', 'session:*')") })
+	t.Run("SCAN", func(t *testing.T) { countExpiringKeys(t, "redis.call('SCAN', 0, 'MATCH', 'session:*')[2]") })
+}
+
+func countExpiringKeys(t *testing.T, keys string) {
 	withCluster(t, nodetest.Options{Latency: 2 * time.Millisecond}, func(t *testing.T, c *cluster) {
 		s := c.connect(plainPort, 0)
 		var sets []string
@@ -198,7 +208,7 @@ func TestRG5_AScriptFinishesWhereKeysExpireAllTheTime(t *testing.T) {
 		}
 		s.pipeline(sets...)
 		time.Sleep(300 * time.Millisecond)
-		reply := s.do(evalOf("local n = #redis.call('KEYS', 'session:*') redis.call('SET', KEYS[1], n) return n", "1 seen"))
+		reply := s.do(evalOf("local n = #"+keys+" redis.call('SET', KEYS[1], n) return n", "1 seen"))
 		if left, _ := strconv.Atoi(reply.String()); left == 0 {
 			t.Errorf("the script has returned %v", reply)
 		}
