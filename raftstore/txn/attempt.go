@@ -30,7 +30,6 @@ type attempt struct {
 	asked   []state.Part // the slots that may have an intent
 	left    leftover     // when the client is answered
 	branch  state.Branch // with onlyLocks
-	prepaid bool         // see state.Op
 	entered bool         // it has passed the gate for commits
 }
 
@@ -80,7 +79,7 @@ func (a *attempt) run(ctx context.Context, home Shard, parallel bool) (Outcome, 
 	if err := a.checkRanges(ctx, began); err != nil {
 		return Outcome{}, err
 	}
-	if !a.prepaid && a.plan.grows() { // AD2
+	if !a.plan.prepaid && a.plan.grows() { // AD2
 		return Outcome{}, kverr.New(kverr.NoSpace, "%v", state.NoSpace)
 	}
 	return a.commit(ctx)
@@ -100,8 +99,8 @@ func (a *attempt) begin(ctx context.Context, home Shard, own *fragment, step *st
 	defer cancel()
 	op := own.op(step)
 	op.Request = a.request
-	if a.prepaid { // this step may apply everything, whereas the others only report their growth
-		op.Prepaid, op.Measured = true, false
+	if op.Prepaid { // this step may apply everything, whereas the others only report their growth
+		op.Measured = false
 	}
 	res, err := home.Apply(ctx, op)
 	polls := backoff.Policy{First: retryPause, Longest: recoverEvery}

@@ -128,8 +128,9 @@ func (c *Coordinator) runAttempts(ctx context.Context, home Shard, op state.Op, 
 	var outdated *kverr.Outdated
 	for {
 		// A fallback has a new id, so that a late release of the first attempt's locks cannot end its own.
-		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, prepaid: op.Prepaid, deadline: deadline, plan: newPlan(op.Txn)}
+		a := &attempt{Coordinator: c, id: c.newAttempt(), request: op.Request, deadline: deadline, plan: newPlan(op.Txn)}
 		a.plan.measured, a.check = measured, check
+		a.plan.prepaid = op.Prepaid
 		if outdated == nil {
 			a.plan.endsEarly = mayEndEarly(op.Txn)
 		} else {

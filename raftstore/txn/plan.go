@@ -22,6 +22,7 @@ type plan struct {
 	read         int
 	then, orElse tally
 	measured     bool // the votes say how much the data grows
+	prepaid      bool // see state.Op
 	endsEarly    bool // leaders refuse its fragments if they are outdated
 }
 
@@ -67,12 +68,13 @@ type fragment struct {
 	key      []byte // any one
 	slots    int
 	measured bool
+	prepaid  bool
 	// Where its compares and leaves are in the whole transaction.
 	compares, then, orElse []int
 }
 
 func (f *fragment) op(step *state.Step) state.Op {
-	return state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Step: step, Measured: f.measured}
+	return state.Op{Kind: state.OpStep, Key: f.key, Txn: &f.txn, Step: step, Measured: f.measured, Prepaid: f.prepaid}
 }
 
 // next returns the fragment with the unprepared slots below end. It has at least one.
@@ -80,7 +82,7 @@ func (p *plan) next(end shardmap.Slot) *fragment { return p.fragment(p.parts[p.p
 
 // fragment is next for any slots. It may run while a vote on other slots is added.
 func (p *plan) fragment(open []state.Part, end shardmap.Slot) *fragment {
-	f := &fragment{slots: countBelow(open, end), measured: p.measured}
+	f := &fragment{slots: countBelow(open, end), measured: p.measured, prepaid: p.prepaid}
 	span := shardmap.Arc{From: open[0].Slot, To: open[f.slots-1].Slot + 1}
 	f.txn.Locking, f.txn.RefuseOutdated = p.txn.Locking, p.endsEarly
 	f.txn.Compares, f.compares = within(span, p.txn.Compares, p.compareSlots)

@@ -324,8 +324,10 @@ type StepRequest struct {
 	Batch bool `protobuf:"varint,4,opt,name=batch,proto3" json:"batch,omitempty"`
 	// As in kv.v1.Txn, for the comparisons of this step.
 	RefuseOutdated bool `protobuf:"varint,5,opt,name=refuse_outdated,json=refuseOutdated,proto3" json:"refuse_outdated,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in kv.v1.Operation.
+	Prepaid       bool `protobuf:"varint,6,opt,name=prepaid,proto3" json:"prepaid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepRequest) Reset() {
@@ -389,6 +391,13 @@ func (x *StepRequest) GetBatch() bool {
 func (x *StepRequest) GetRefuseOutdated() bool {
 	if x != nil {
 		return x.RefuseOutdated
+	}
+	return false
+}
+
+func (x *StepRequest) GetPrepaid() bool {
+	if x != nil {
+		return x.Prepaid
 	}
 	return false
 }
@@ -6299,14 +6308,15 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x120\n" +
 	"\brequests\x18\x02 \x03(\v2\x14.peer.v1.StepRequestR\brequests\"I\n" +
 	"\x12ApplyStepsResponse\x123\n" +
-	"\tresponses\x18\x01 \x03(\v2\x15.peer.v1.StepResponseR\tresponses\"\x92\x01\n" +
+	"\tresponses\x18\x01 \x03(\v2\x15.peer.v1.StepResponseR\tresponses\"\xac\x01\n" +
 	"\vStepRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\fR\x04step\x12 \n" +
 	"\ftime_left_us\x18\x03 \x01(\x04R\n" +
 	"timeLeftUs\x12\x14\n" +
 	"\x05batch\x18\x04 \x01(\bR\x05batch\x12'\n" +
-	"\x0frefuse_outdated\x18\x05 \x01(\bR\x0erefuseOutdated\"\xb1\x01\n" +
+	"\x0frefuse_outdated\x18\x05 \x01(\bR\x0erefuseOutdated\x12\x18\n" +
+	"\aprepaid\x18\x06 \x01(\bR\aprepaid\"\xb1\x01\n" +
 	"\fStepResponse\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12\"\n" +
 	"\x05error\x18\x02 \x01(\v2\f.kv.v1.ErrorR\x05error\x12*\n" +

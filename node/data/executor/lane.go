@@ -169,8 +169,8 @@ func (l *lane) Settle(ctx context.Context, answers []*kvv1.Answer) error {
 	for i, a := range answers {
 		op, p, kind := l.ops[i], l.pending[i], kindOf(a)
 		p.Note(a)
-		retry := prepaid[i] || kind.Transient() || kind == kverr.NoSpace && p.InDoubt && Pops(op) // X5
-		if kind == kverr.Expired && !p.InDoubt && a.ShardTimeUs != 0 {                            // the shard's time differs from this node's
+		retry := prepaid[i] || kind.Transient() || kind == kverr.NoSpace && (op.Prepaid || p.InDoubt && Pops(op)) // AD8, X5
+		if kind == kverr.Expired && !p.InDoubt && a.ShardTimeUs != 0 {                                            // the shard's time differs from this node's
 			op.NotAfterUs, retry = a.ShardTimeUs+l.idLife, true
 		}
 		switch {

@@ -83,7 +83,8 @@ func (r stepRouter) send(ctx context.Context, shard shardmap.ShardID, node shard
 	target := leadersearch.Target{Node: node, Shard: shard}
 	ctx, done := s.leaders.Attempt(ctx, target)
 	defer done()
-	response, err := s.opts.Peers.ApplyStep(ctx, node, &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op)})
+	request := &peerv1.StepRequest{Step: state.EncodeStep(&op), RefuseOutdated: refusesOutdated(&op), Prepaid: op.Prepaid}
+	response, err := s.opts.Peers.ApplyStep(ctx, node, request)
 	if err != nil {
 		return state.Result{}, leadersearch.Unanswered(target, kvv1.OperationKind_OPERATION_KIND_TXN, err)
 	}

@@ -26,7 +26,7 @@ func (s *Server) ServeStep(ctx context.Context, request *peerv1.StepRequest) *pe
 		return &peerv1.StepResponse{Error: s.failure(0, kverr.New(kverr.Invalid, "%v", err))}
 	}
 	if op.Txn != nil {
-		op.Txn.RefuseOutdated = request.GetRefuseOutdated()
+		op.Txn.RefuseOutdated, op.Prepaid = request.GetRefuseOutdated(), request.GetPrepaid()
 	}
 	if err := s.enterUnary(); err != nil {
 		return &peerv1.StepResponse{Error: s.failure(0, err)}

@@ -201,6 +201,46 @@ func TestAD1_PopsSlowDownAsSpaceRunsOut(t *testing.T) {
 	}
 }
 
+func TestAD8_SavesOutlastPopsButCannotFillACriticalDisk(t *testing.T) {
+	const job, seconds = 20_000, 100
+	save := func(r *Replica) error {
+		op := txn(command("hset f " + strings.Repeat("j", job)))
+		op.Prepaid = true
+		return r.admitEffects([]state.Op{op})
+	}
+	pop := func(r *Replica) error { return r.admitEffects([]state.Op{command("lpop")}) }
+
+	n := testNode{freeMiB: 20}
+	r, saved := n.lead(t, testShard{ID: 2}), 0
+	for r.admitEffects([]state.Op{{Kind: state.OpDelete}}) == nil { // deletes do not use up the budget of saves
+	}
+	for range 15 {
+		if err := save(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.now = n.now.Add(maxDebt)
+	if pop(r) == nil || save(r) != nil {
+		t.Error("pops do not stop before saves")
+	}
+	for range seconds * 100 { // as with the credit of earlier pops
+		n.now = n.now.Add(10 * time.Millisecond)
+		if save(r) == nil {
+			saved += job
+		}
+	}
+	if saved < seconds*saveRate/2 || saved > seconds*saveRate+reserveBurst {
+		t.Errorf("%d bytes were saved in %d seconds", saved, seconds)
+	}
+
+	for freeMiB, want := range map[uint64]kverr.Kind{12: kverr.None, 4: kverr.NoSpace} {
+		r := (&testNode{freeMiB: freeMiB}).lead(t, testShard{ID: 2})
+		if popped, saved := pop(r), save(r); popped == nil || kverr.KindOf(saved) != want {
+			t.Errorf("with %d MiB free, the pop got %v, and the save %v", freeMiB, popped, saved)
+		}
+	}
+}
+
 func TestAMoveIsNotRefusedForItsOwnFirstStep(t *testing.T) {
 	r := (&testNode{freeMiB: 33}).lead(t, testShard{ID: 2})
 	step := func(kind state.StepKind) error {

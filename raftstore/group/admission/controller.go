@@ -50,7 +50,7 @@ type Controller struct {
 	// On a critical disk, leaders and followers have separate limiters, because clients may ask for
 	// more deletes than there can be, and the node must still follow.
 	deletes, entries *rate.Limiter
-	copies           *tokenbucket.Bucket
+	copies, saves    *tokenbucket.Bucket
 	// The same pair for the system shard. A follower takes more, so that it keeps up with its leader.
 	systemWrites, systemEntries *rate.Limiter
 
@@ -67,6 +67,7 @@ func New(o Options) *Controller {
 		opts: o, Flow: flow.NewNode(o.Node, o.MemTableBytes, o.MaxBacklogBytes),
 		deletes: rate.NewLimiter(reserveRate, reserveBurst), entries: rate.NewLimiter(reserveRate, reserveBurst),
 		copies:       tokenbucket.New(1, maxCredit.Seconds(), 0),
+		saves:        tokenbucket.New(saveRate, reserveBurst, 0),
 		systemWrites: rate.NewLimiter(systemRate, systemBurst), systemEntries: rate.NewLimiter(2*systemRate, 2*systemBurst),
 		writes: nodeBound{
 			Limits: o.Writes, begun: o.Queued, shardFull: "the shard's write queue is full; try again shortly",

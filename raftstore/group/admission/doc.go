@@ -9,6 +9,8 @@
 //	near a write stall  Overloaded  Overloaded  Overloaded  taken
 //	in a write stall    Overloaded  Overloaded  Overloaded  Overloaded
 //
+// The save of a popped job counts as a move, but a critical disk takes it too (saves.go).
+//
 // The system shard has few entries and must continue, so low space and write stalls do not stop it.
 // On a critical disk it has a budget of its own.
 //

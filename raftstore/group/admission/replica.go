@@ -79,6 +79,9 @@ func (r *Replica) admitEffects(ops []state.Op) error {
 		if effect == Moves && !ops[i].Prepaid {
 			ops[i].Measured = true
 		}
+		if level == diskspace.Critical && ops[i].Prepaid {
+			r.node.chargeSave(&ops[i])
+		}
 		if effect >= Copies {
 			r.node.chargeCopy(state.OpSize(&ops[i]))
 		}

@@ -51,15 +51,21 @@ func (r *Replica) checkSpace(level diskspace.Level, op *state.Op, effect Effect)
 			"no space left: reads still work; a majority of the shard's replicas are out of disk space: free disk space on their nodes")
 	case level == diskspace.OK:
 		return nil
+	case level == diskspace.Critical && op.Prepaid:
+		return r.checkSave(op)
 	case effect == Adds, level == diskspace.Critical && !r.node.takesWhileCritical(effect):
 		return r.errNoSpace()
-	case effect >= Copies && !op.Continues() && !op.Prepaid && !r.node.hasCopyBudget():
+	case effect >= Copies && !op.Continues() && !op.Prepaid && !r.node.takesCopies(level):
 		// A later step is only charged. The debt of its own first step could otherwise abort every attempt.
 		// So is the save of a popped job, which other pops could otherwise keep waiting until it is lost.
 		return r.refusal(kverr.Overloaded, copyRetry,
 			"disk space is low, so pops and moves are slowed until compactions have freed some; try again shortly")
 	}
 	return nil
+}
+
+func (c *Controller) takesCopies(level diskspace.Level) bool {
+	return c.hasCopyBudget() && (level < diskspace.Critical || c.hasRoomForSaves())
 }
 
 func (c *Controller) takesWhileCritical(effect Effect) bool {
@@ -84,6 +90,9 @@ func (c *Controller) hasRoomInMemTables() bool {
 
 func costInReserve(ops []state.Op) (cost int) {
 	for i := range ops {
+		if ops[i].Prepaid { // saves have their own budget, which deletes and pops cannot use up
+			continue
+		}
 		leaves := 1
 		if txn := ops[i].Txn; txn != nil {
 			leaves = len(txn.Compares) + len(txn.Then) + len(txn.Else)

@@ -1,7 +1,10 @@
 package redisports
 
 import (
+	"fmt"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,7 +49,7 @@ func withFillableDisks(t *testing.T, test func(t *testing.T, c *cluster, fill fu
 
 func TestAD8_AWorkerSavesItsJobOnALowDisk(t *testing.T) {
 	withFillableDisks(t, func(t *testing.T, c *cluster, fill func(int64)) {
-		pops, jobs := c.connect(plainPort, 2), formatted(`{"body":"`+strings.Repeat("j", 20_000)+`","delivery_tag":"%d"}`, 5)
+		pops, jobs := c.connect(plainPort, 2), formatted(`{"body":"`+strings.Repeat("j", 20_000)+`","delivery_tag":"%d"}`, 6)
 		pops.addAll("LPUSH jobs", jobs)
 		pops.wantCode("", "ZADD "+low+"due 1 first 2 second")
 		fill(lowDisk)
@@ -69,10 +72,8 @@ func TestAD8_AWorkerSavesItsJobOnALowDisk(t *testing.T) {
 			}
 			save("OOM", jobs[i])
 			pops.wantElement(jobs[i], "BRPOP jobs 1")
-			if i == len(jobs)-1 {
+			if i == len(jobs)-2 {
 				fill(criticalDisk)
-				save("OOM", jobs[i])
-				return
 			}
 			save("OOM", jobs[i+1])
 			save("OOM", jobs[i]+jobs[i])
@@ -82,6 +83,43 @@ func TestAD8_AWorkerSavesItsJobOnALowDisk(t *testing.T) {
 			saves.wantElement("["+jobs[i]+",queue]", "HGET "+tags[1]+"saved tag")
 			saves.wantCode("", "DEL "+tags[1]+"saved")
 		}
+	})
+}
+
+func TestAD8_WorkersLoseNoJobOnACriticalDisk(t *testing.T) {
+	withFillableDisks(t, func(t *testing.T, c *cluster, fill func(int64)) {
+		const workers, jobsEach = 4, 10
+		s := c.connect(plainPort, 2)
+		s.addAll("LPUSH jobs", formatted(`{"body":"`+strings.Repeat("j", 20_000)+`","delivery_tag":"%d"}`, workers*jobsEach))
+		fill(criticalDisk)
+		var running sync.WaitGroup
+		for i, tags := range [workers][2]string{{low, low}, {low, high}, {high, low}, {high, high}} {
+			worker := c.connect(plainPort, i%3)
+			running.Go(func() {
+				for saved, began := 0, time.Now(); saved < jobsEach && time.Since(began) < 10*time.Minute; {
+					replies, err := worker.try("RPOP jobs")
+					if err == nil && replies[0].Kind == respclient.Error {
+						time.Sleep(time.Second)
+						continue
+					}
+					if err == nil {
+						job, _ := strconv.Unquote(replies[0].String())
+						tag := fmt.Sprint(i, "-", saved)
+						replies, err = worker.try("MULTI", "ZADD "+tags[0]+"index 1 "+tag, "HSET "+tags[1]+"saved "+tag+" ["+job+",queue]", "EXEC")
+					}
+					if err != nil || len(replies[3].Items) != 2 {
+						t.Errorf("worker %d has lost a job: %.300v, %v", i, replies, err)
+						return
+					}
+					saved++
+				}
+			})
+		}
+		running.Wait()
+		if saved := s.do("HLEN "+low+"saved").Int + s.do("HLEN "+high+"saved").Int; saved != workers*jobsEach {
+			t.Errorf("%d jobs are saved", saved)
+		}
+		s.wantCode("OOM", "LPUSH jobs new")
 	})
 }
 
