@@ -221,7 +221,7 @@ func (l *pageList) remove(p *page) {
 // raised, and transport.Format.
 const pageFormat = 3
 
-// mergedPageFormat is that of the page which a merge writes: two answers may have one version.
+// mergedPageFormat is that of a page with the answers of other shards: two answers may have one version.
 const mergedPageFormat = 64
 
 const (

@@ -33,9 +33,10 @@ func (r Room) Percent(unscaled uint32) uint32 {
 
 // requestRoom returns the room of the request table. Results do not record their slots, so both parts of a
 // split get all of them. Until those have expired, a part's own room could be too small for any write.
+// The same holds for a shard that has adopted the results of a demoted primary.
 func (m *Machine) requestRoom() Room {
 	changed := max(m.lineage.Born, m.lineage.SplitIndex)
-	if oldest := m.requests.pages.oldest; m.rules >= Rules9 && oldest != nil && oldest.index <= changed {
+	if oldest := m.requests.pages.oldest; m.rules >= Rules9 && oldest != nil && (oldest.index <= changed || oldest.merged) {
 		return mostRoom
 	}
 	return m.rules.Room(m.record.Arc)

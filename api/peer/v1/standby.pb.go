@@ -245,6 +245,8 @@ type DirectRequest struct {
 	ClearRound uint64 `protobuf:"varint,5,opt,name=clear_round,json=clearRound,proto3" json:"clear_round,omitempty"`
 	// Encoded as in the log.
 	RestoreSwitch []byte `protobuf:"bytes,9,opt,name=restore_switch,json=restoreSwitch,proto3" json:"restore_switch,omitempty"`
+	// The shard returns a part of its request table. It requires cluster version 10.
+	ReadResults   *ResultsCursor `protobuf:"bytes,10,opt,name=read_results,json=readResults,proto3" json:"read_results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -321,18 +323,152 @@ func (x *DirectRequest) GetRestoreSwitch() []byte {
 	return nil
 }
 
+func (x *DirectRequest) GetReadResults() *ResultsCursor {
+	if x != nil {
+		return x.ReadResults
+	}
+	return nil
+}
+
+// ResultsCursor is a place in a shard's request table. In another shard or epoch, it means the beginning.
+type ResultsCursor struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Shard    uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	ArcEpoch uint64                 `protobuf:"varint,2,opt,name=arc_epoch,json=arcEpoch,proto3" json:"arc_epoch,omitempty"`
+	// The index of the last page that has been read.
+	After         uint64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResultsCursor) Reset() {
+	*x = ResultsCursor{}
+	mi := &file_peer_v1_standby_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResultsCursor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResultsCursor) ProtoMessage() {}
+
+func (x *ResultsCursor) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_standby_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResultsCursor.ProtoReflect.Descriptor instead.
+func (*ResultsCursor) Descriptor() ([]byte, []int) {
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ResultsCursor) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ResultsCursor) GetArcEpoch() uint64 {
+	if x != nil {
+		return x.ArcEpoch
+	}
+	return 0
+}
+
+func (x *ResultsCursor) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+// SavedResults has results of recent writes in the slots [from, to). Packs in a backup location store it.
+type SavedResults struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	From  uint32                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	To    uint32                 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	// Encoded as in the log.
+	Results       []byte `protobuf:"bytes,3,opt,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SavedResults) Reset() {
+	*x = SavedResults{}
+	mi := &file_peer_v1_standby_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SavedResults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SavedResults) ProtoMessage() {}
+
+func (x *SavedResults) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_standby_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SavedResults.ProtoReflect.Descriptor instead.
+func (*SavedResults) Descriptor() ([]byte, []int) {
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SavedResults) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *SavedResults) GetTo() uint32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *SavedResults) GetResults() []byte {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 // DirectResponse says where the work continues.
 type DirectResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Ops           uint64                 `protobuf:"varint,2,opt,name=ops,proto3" json:"ops,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Slot  uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Ops   uint64                 `protobuf:"varint,2,opt,name=ops,proto3" json:"ops,omitempty"`
+	// These answer read_results. The cursor is absent after the last part.
+	Results       []*SavedResults `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
+	MoreResults   *ResultsCursor  `protobuf:"bytes,4,opt,name=more_results,json=moreResults,proto3" json:"more_results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DirectResponse) Reset() {
 	*x = DirectResponse{}
-	mi := &file_peer_v1_standby_proto_msgTypes[4]
+	mi := &file_peer_v1_standby_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -344,7 +480,7 @@ func (x *DirectResponse) String() string {
 func (*DirectResponse) ProtoMessage() {}
 
 func (x *DirectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[4]
+	mi := &file_peer_v1_standby_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -357,7 +493,7 @@ func (x *DirectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirectResponse.ProtoReflect.Descriptor instead.
 func (*DirectResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{4}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DirectResponse) GetSlot() uint32 {
@@ -374,6 +510,20 @@ func (x *DirectResponse) GetOps() uint64 {
 	return 0
 }
 
+func (x *DirectResponse) GetResults() []*SavedResults {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *DirectResponse) GetMoreResults() *ResultsCursor {
+	if x != nil {
+		return x.MoreResults
+	}
+	return nil
+}
+
 type CheckSourceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -385,7 +535,7 @@ type CheckSourceRequest struct {
 
 func (x *CheckSourceRequest) Reset() {
 	*x = CheckSourceRequest{}
-	mi := &file_peer_v1_standby_proto_msgTypes[5]
+	mi := &file_peer_v1_standby_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +547,7 @@ func (x *CheckSourceRequest) String() string {
 func (*CheckSourceRequest) ProtoMessage() {}
 
 func (x *CheckSourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[5]
+	mi := &file_peer_v1_standby_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +560,7 @@ func (x *CheckSourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSourceRequest.ProtoReflect.Descriptor instead.
 func (*CheckSourceRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{5}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CheckSourceRequest) GetClusterId() string {
@@ -444,7 +594,7 @@ type CheckSourceResponse struct {
 
 func (x *CheckSourceResponse) Reset() {
 	*x = CheckSourceResponse{}
-	mi := &file_peer_v1_standby_proto_msgTypes[6]
+	mi := &file_peer_v1_standby_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -456,7 +606,7 @@ func (x *CheckSourceResponse) String() string {
 func (*CheckSourceResponse) ProtoMessage() {}
 
 func (x *CheckSourceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_standby_proto_msgTypes[6]
+	mi := &file_peer_v1_standby_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -469,7 +619,7 @@ func (x *CheckSourceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSourceResponse.ProtoReflect.Descriptor instead.
 func (*CheckSourceResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_standby_proto_rawDescGZIP(), []int{6}
+	return file_peer_v1_standby_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckSourceResponse) GetProblem() string {
@@ -503,7 +653,7 @@ const file_peer_v1_standby_proto_rawDesc = "" +
 	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\x12\x15\n" +
 	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12\x1f\n" +
 	"\vpromised_us\x18\x05 \x01(\x03R\n" +
-	"promisedUs\"\xc3\x01\n" +
+	"promisedUs\"\xfe\x01\n" +
 	"\rDirectRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -513,10 +663,22 @@ const file_peer_v1_standby_proto_rawDesc = "" +
 	"\x06replay\x18\x04 \x01(\fR\x06replay\x12\x1f\n" +
 	"\vclear_round\x18\x05 \x01(\x04R\n" +
 	"clearRound\x12%\n" +
-	"\x0erestore_switch\x18\t \x01(\fR\rrestoreSwitch\"6\n" +
+	"\x0erestore_switch\x18\t \x01(\fR\rrestoreSwitch\x129\n" +
+	"\fread_results\x18\n" +
+	" \x01(\v2\x16.peer.v1.ResultsCursorR\vreadResults\"X\n" +
+	"\rResultsCursor\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
+	"\tarc_epoch\x18\x02 \x01(\x04R\barcEpoch\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\x04R\x05after\"L\n" +
+	"\fSavedResults\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\rR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\rR\x02to\x12\x18\n" +
+	"\aresults\x18\x03 \x01(\fR\aresults\"\xa2\x01\n" +
 	"\x0eDirectResponse\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
-	"\x03ops\x18\x02 \x01(\x04R\x03ops\"g\n" +
+	"\x03ops\x18\x02 \x01(\x04R\x03ops\x12/\n" +
+	"\aresults\x18\x03 \x03(\v2\x15.peer.v1.SavedResultsR\aresults\x129\n" +
+	"\fmore_results\x18\x04 \x01(\v2\x16.peer.v1.ResultsCursorR\vmoreResults\"g\n" +
 	"\x12CheckSourceRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1a\n" +
@@ -542,31 +704,36 @@ func file_peer_v1_standby_proto_rawDescGZIP() []byte {
 	return file_peer_v1_standby_proto_rawDescData
 }
 
-var file_peer_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_peer_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_peer_v1_standby_proto_goTypes = []any{
 	(*TellRoleRequest)(nil),     // 0: peer.v1.TellRoleRequest
 	(*AskRoleRequest)(nil),      // 1: peer.v1.AskRoleRequest
 	(*RoleReport)(nil),          // 2: peer.v1.RoleReport
 	(*DirectRequest)(nil),       // 3: peer.v1.DirectRequest
-	(*DirectResponse)(nil),      // 4: peer.v1.DirectResponse
-	(*CheckSourceRequest)(nil),  // 5: peer.v1.CheckSourceRequest
-	(*CheckSourceResponse)(nil), // 6: peer.v1.CheckSourceResponse
+	(*ResultsCursor)(nil),       // 4: peer.v1.ResultsCursor
+	(*SavedResults)(nil),        // 5: peer.v1.SavedResults
+	(*DirectResponse)(nil),      // 6: peer.v1.DirectResponse
+	(*CheckSourceRequest)(nil),  // 7: peer.v1.CheckSourceRequest
+	(*CheckSourceResponse)(nil), // 8: peer.v1.CheckSourceResponse
 }
 var file_peer_v1_standby_proto_depIdxs = []int32{
 	2, // 0: peer.v1.TellRoleRequest.report:type_name -> peer.v1.RoleReport
-	3, // 1: peer.v1.Standby.Direct:input_type -> peer.v1.DirectRequest
-	5, // 2: peer.v1.Standby.CheckSource:input_type -> peer.v1.CheckSourceRequest
-	0, // 3: peer.v1.Standby.TellRole:input_type -> peer.v1.TellRoleRequest
-	1, // 4: peer.v1.Standby.AskRole:input_type -> peer.v1.AskRoleRequest
-	4, // 5: peer.v1.Standby.Direct:output_type -> peer.v1.DirectResponse
-	6, // 6: peer.v1.Standby.CheckSource:output_type -> peer.v1.CheckSourceResponse
-	2, // 7: peer.v1.Standby.TellRole:output_type -> peer.v1.RoleReport
-	2, // 8: peer.v1.Standby.AskRole:output_type -> peer.v1.RoleReport
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 1: peer.v1.DirectRequest.read_results:type_name -> peer.v1.ResultsCursor
+	5, // 2: peer.v1.DirectResponse.results:type_name -> peer.v1.SavedResults
+	4, // 3: peer.v1.DirectResponse.more_results:type_name -> peer.v1.ResultsCursor
+	3, // 4: peer.v1.Standby.Direct:input_type -> peer.v1.DirectRequest
+	7, // 5: peer.v1.Standby.CheckSource:input_type -> peer.v1.CheckSourceRequest
+	0, // 6: peer.v1.Standby.TellRole:input_type -> peer.v1.TellRoleRequest
+	1, // 7: peer.v1.Standby.AskRole:input_type -> peer.v1.AskRoleRequest
+	6, // 8: peer.v1.Standby.Direct:output_type -> peer.v1.DirectResponse
+	8, // 9: peer.v1.Standby.CheckSource:output_type -> peer.v1.CheckSourceResponse
+	2, // 10: peer.v1.Standby.TellRole:output_type -> peer.v1.RoleReport
+	2, // 11: peer.v1.Standby.AskRole:output_type -> peer.v1.RoleReport
+	8, // [8:12] is the sub-list for method output_type
+	4, // [4:8] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_standby_proto_init() }
@@ -580,7 +747,7 @@ func file_peer_v1_standby_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_standby_proto_rawDesc), len(file_peer_v1_standby_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -85,12 +85,15 @@ func (t *task) yield(ctx context.Context, successor string) error {
 	return t.setRole(ctx, shardmap.Replaced)
 }
 
-// seal closes the shards of a demoting cluster, and waits for their transactions.
+// seal closes the shards of a demoting cluster, waits for their transactions, and saves their results.
 func (t *task) seal(ctx context.Context) error {
 	if t.site.Role != shardmap.Demoting {
 		return nil
 	}
 	if err := t.shards.switchAll(ctx, state.SiteSwitch{Mode: state.Sealed, Epoch: t.site.Epoch}); err != nil {
+		return err
+	}
+	if err := t.saveResults(ctx); err != nil {
 		return err
 	}
 	return t.setRole(ctx, shardmap.Demoted)

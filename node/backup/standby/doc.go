@@ -25,6 +25,7 @@
 //   - SB12: a standby warns, and promises nothing, until the primary has shown that they share the location.
 //   - SB13: a promotion is stored only after the primary's acknowledgment of its stop, with a wait for its
 //     lease, or on the word of an operator.
+//   - SB14: a standby that is promoted with every write also has their results, so no retry is applied twice.
 //
 // Job.Run and the calls of operators take turns. Each waits for the goroutines that it starts.
 package standby

@@ -21,7 +21,8 @@ type promotion struct {
 	force, allowInconsistent, lossless bool
 	primaryIsStopped                   bool // the operator says so
 
-	seen backup.Standing
+	seen    backup.Standing
+	adopted uint64 // the primary's site epoch whose results this attempt has adopted
 }
 
 // Promote implements adminv1.StandbyServer.
@@ -75,7 +76,12 @@ func (p *promotion) decide(ctx context.Context) error {
 	if reachable && (p.demoted() || p.reliesOnLease()) {
 		p.awaitAcknowledgment(ctx)
 	}
-	final := reachable && p.hasEveryWrite()
+	final := false
+	if reachable {
+		if final, err = p.confirmFinal(ctx); err != nil {
+			return err
+		}
+	}
 	if p.lossless {
 		if err := p.checkLossless(final); err != nil {
 			return p.object(err)
@@ -88,7 +94,9 @@ func (p *promotion) decide(ctx context.Context) error {
 		if running, err = p.requireSilence(ctx); err != nil {
 			return cmp.Or(p.interruption(ctx, err), p.object(err))
 		}
-		final = p.hasEveryWrite()
+		if final, err = p.confirmFinal(ctx); err != nil {
+			return err
+		}
 	case reachable && p.seen.Successor == "" && p.needsProof() && !p.reliesOnLease():
 		if running, err = p.challenge(ctx); err != nil {
 			return cmp.Or(p.interruption(ctx, err), conflict("the standby was not promoted: %s; repeat the command, or %s", summary(err), p.advice()))

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/cluster/backup/locations"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/rangedelete"
 	"github.com/ringfort/ringfort/node/data/leadersearch"
@@ -83,18 +85,27 @@ func (s shards) directIn(ctx context.Context, slots shardmap.Arc, request *peerv
 	})
 }
 
-// direct retries a request until the leader of its slot answers.
+// direct is ask for a request whose response only says where the work continues.
 func (s shards) direct(ctx context.Context, req *peerv1.DirectRequest) (state.ReplayPoint, error) {
+	resp, err := s.ask(ctx, req)
+	return state.ReplayPoint{Slot: shardmap.Slot(resp.GetSlot()), Ops: resp.GetOps()}, err
+}
+
+// largeResponse allows for the largest page of a request table.
+var largeResponse = grpc.MaxCallRecvMsgSize(locations.MaxPackBytes)
+
+// ask retries a request until the leader of its slot answers.
+func (s shards) ask(ctx context.Context, req *peerv1.DirectRequest) (*peerv1.DirectResponse, error) {
 	req.ClusterId = s.current().ClusterID()
 	request := leadersearch.Request{Shard: leadersearch.OwnerOf(shardmap.Slot(req.Slot), s.current), Resend: true, RetryFor: retryFor}
 	var resp *peerv1.DirectResponse
 	var search leadersearch.Search
 	err := s.leaders.Call(ctx, request, func(ctx context.Context, node shardmap.NodeID) (err error) {
-		resp, err = peerv1.NewStandbyClient(s.pool.To(node, search.Timeout(time.Now()), wire.Unsent)).Direct(ctx, req)
+		resp, err = peerv1.NewStandbyClient(s.pool.To(node, search.Timeout(time.Now()), wire.Unsent)).Direct(ctx, req, largeResponse)
 		return err
 	})
 	if err != nil && !errors.Is(err, kverr.Conflict) {
 		err = kverr.New(kverr.Unavailable, "shard %d is unavailable; see kvctl cluster status: %v", request.Shard().Shard, err)
 	}
-	return state.ReplayPoint{Slot: shardmap.Slot(resp.GetSlot()), Ops: resp.GetOps()}, err
+	return resp, err
 }

@@ -64,6 +64,8 @@ func (w worker) Direct(ctx context.Context, req *peerv1.DirectRequest) (_ *peerv
 	switch {
 	case len(req.Replay) > 0:
 		return proposeReplay(ctx, shard, req)
+	case req.ReadResults != nil:
+		return readResults(ctx, shard, req)
 	case req.ClearRound != 0:
 		return deleteSome(ctx, shard, req)
 	case len(req.SiteSwitch) > 0:
@@ -104,6 +106,8 @@ func proposeReplay(ctx context.Context, shard Shard, req *peerv1.DirectRequest) 
 		return &peerv1.DirectResponse{Slot: uint32(r.Reached().Slot), Ops: r.Reached().Ops}, nil
 	case r.Verdict == state.CondFailed:
 		return nil, conflict("the shard of slot %d does not match the progress of the standby, because a repair or a disk rollback has lost writes", req.Slot)
+	case r.Verdict == state.TableFull:
+		return nil, conflict("the shard of slot %d has no room for more results, because it has far more slots than those of the primary", req.Slot)
 	case r.Verdict.Decided(), r.Verdict == state.Faulted:
 		return nil, conflict("the shard of slot %d cannot apply a recorded change: %v", req.Slot, r.Verdict)
 	default:
