@@ -145,14 +145,16 @@ func TestTheEndOfACordonIsATimeOnEveryPage(t *testing.T) {
 
 func TestAFailedBackupStandsOutInTheEvents(t *testing.T) {
 	withCluster(t, nodetest.Options{Shards: 1}, func(t *testing.T, c cluster, b *browser) {
-		must(t, c.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: time.Minute.Microseconds()}))
+		// The second backup must fail before the nodes check the location, after which none would try.
+		const every = 15 * time.Second
+		must(t, c.ScheduleBackups(t.Context(), &adminv1.BackupSchedule{Location: "/backups", EveryUs: every.Microseconds()}))
 		time.Sleep(10 * time.Second)
 		objects, err := c.Bucket.List(t.Context(), "")
 		must(t, err)
 		for _, o := range objects {
 			must(t, c.Bucket.Delete(t.Context(), o.Name))
 		}
-		time.Sleep(70 * time.Second)
+		time.Sleep(every)
 		if p := b.open("/ui/events").wantText(".timeline", "backup-failed"); p.text(".timeline .bad .kind") != "backup-failed" {
 			p.failf("want only the failure to be marked")
 		}
