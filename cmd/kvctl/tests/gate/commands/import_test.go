@@ -51,6 +51,7 @@ func lastRecords(all []importRecord) map[string]importRecord {
 // tryImport returns the exit code and the messages of an import.
 func (s site) tryImport(f importFile, piped bool) (int, string) {
 	args := []string{"import", "-", "--overwrite", "--endpoints", s.cluster.Servers[0].Address()} // the files repeat keys
+	args = append(args, "--escapes", "none")                                                      // as the test's decoder does
 	if !piped {
 		args[1] = s.writeInput(string(f.content))
 	}
