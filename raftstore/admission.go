@@ -17,7 +17,7 @@ func (s *Store) newAdmission() *admission.Controller {
 	o := &s.opts
 	return admission.New(admission.Options{
 		Node: o.Self, Name: cmp.Or(o.Name, o.Self.Short()), Dir: o.Dir, Disk: s.engine.Space(), RenewedKey: o.RenewedKey,
-		Stalling: func() bool { return s.events.state.Stalling() || s.events.log.Stalling() },
+		Stalling: s.events.state.Stalling,
 		Now:      time.Now, Mono: o.Clock.Mono, Logger: o.Logger,
 		Writes: admission.Limits{
 			ShardOps: o.MaxQueuedOps, ShardBytes: o.MaxQueuedBytes, NodeOps: int64(o.MaxNodeQueuedOps), NodeBytes: o.MaxNodeQueuedBytes,

@@ -2,14 +2,11 @@
 
 package raftstore
 
-import (
-	"github.com/ringfort/ringfort/raftstore/storage/logstore"
-	"github.com/ringfort/ringfort/raftstore/storage/statedb"
-)
+import "github.com/ringfort/ringfort/raftstore/storage/statedb"
 
 // OffHeapBytes is how much memory a store may hold outside the Go heap. With cgo, Pebble
-// allocates the block caches and memtables of both databases with malloc.
+// allocates the block cache and memtables of the state database with malloc.
 func (o Options) OffHeapBytes() int64 {
 	o = o.withDefaults()
-	return o.CacheBytes + statedb.StopMemTables*int64(o.MemTableBytes) + logstore.DefaultPebbleBytes
+	return o.CacheBytes + statedb.StopMemTables*int64(o.MemTableBytes)
 }

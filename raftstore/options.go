@@ -96,7 +96,7 @@ type Options struct {
 	// CacheBytes is for cached blocks of the state database, beside its memtables. Default
 	// 128 MiB.
 	CacheBytes int64
-	// MaxOpenTables bounds the tables that both databases keep open. Default 1024.
+	// MaxOpenTables bounds the tables that the state database keeps open. Default 1024.
 	MaxOpenTables int
 	// MemTableBytes is the size of one state memtable. Default 64 MiB. On a large node, this default
 	// and those of FlushBytes, FlushInterval and MaxLogBytes are higher (docs/design/storage.md).

@@ -121,7 +121,7 @@ func (s *Store) Databases(limit time.Duration) storage.Databases { return s.samp
 func (s *Store) sample(last storage.Databases) storage.Databases {
 	d := s.engine.Metrics()
 	d.IndexBytes, _ = s.engine.State().EstimateDiskUsage(keyindex.Bounds())
-	s.admission.Observe(d.State, s.engine.Log().NearStall(d.Log))
+	s.admission.Observe(d.State)
 	s.engine.UpdateBudget(d, s.admission.Flow.Budget() != 0)
 	compacted := s.compactions.ended.Swap(false)
 	if compacted {

@@ -56,8 +56,6 @@ func (h TestHooks) Reads() *reads.Shared { return h.s.env.Reads }
 
 func (h TestHooks) Host() group.Host { return host{h.s} }
 
-func (h TestHooks) LogEvents() *dbevents.Counter { return &h.s.events.log }
-
 func (h TestHooks) StateEvents() *dbevents.Counter { return &h.s.events.state }
 
 func (h TestHooks) LimitPinnedMemTables(bytes uint64) { h.s.limitPinnedMemTables(bytes) }

@@ -67,7 +67,7 @@ func TestMemoryLimitLeavesRoomForPebbleOutsideTheHeap(t *testing.T) {
 func TestMemTablesAreOffHeapOnlyWithCgo(t *testing.T) {
 	var want int64
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
-		want = (32 + 528) << 20
+		want = (32 + 256) << 20
 	}
 	if got := node.OffHeapBytes(&config.Config{CacheSize: 32 << 20}); got != want {
 		t.Errorf("%d MiB are outside the heap, want %d", got>>20, want>>20)

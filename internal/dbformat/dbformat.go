@@ -12,7 +12,7 @@ import (
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
-// Version is that of both databases. A database that is opened is raised to it, and no
+// Version is that of the state database. A database that is opened is raised to it, and no
 // build whose Pebble knows less opens it again. So it is raised by a decision, one
 // release after the Pebble that knows the new one came in, and not by an update of
 // Pebble, as pebble.FormatNewest would be: the way back to the last release stays open.

@@ -62,10 +62,9 @@ func (e *Engine) OpenDatabases(c Callbacks) (err error) {
 	e.cache = pebble.NewCache(e.opts.blockCacheBytes())
 	e.files = pebble.NewFileCache(4, e.opts.MaxOpenTables)
 	e.log, err = logstore.Open(logstore.Options{
-		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "log"), FileCache: e.files, DiskBytes: e.space.Status().Total,
+		FS: fs, Dir: fs.PathJoin(e.opts.Dir, "log"), BeforeSync: e.opts.BeforeSync,
 		SyncPacing: e.opts.SyncPacing, Logger: e.opts.Logger, Events: e.opts.LogEvents, Fatal: e.Fatal, Failpoints: e.opts.Failpoints,
-		MemTableBytes: e.fitDisk(logstore.DefaultMemTableBytes), BeforeSync: e.opts.BeforeSync,
-		SegmentBytes: e.segmentBytes(), Room: e.hasSpare, RoomToCopy: e.space.TakesCopy,
+		SegmentBytes: e.segmentBytes(), Room: e.hasSpare, RoomToCopy: e.space.TakesCopy, RoomToConvert: e.hasFree,
 	})
 	if err == nil {
 		// Replicas write the formats of OldestLevel as soon as they start, so older releases must be shut out first.
@@ -181,12 +180,12 @@ func (e *Engine) dropDeadTables() {
 
 const (
 	// memTableShare of the disk is what a memtable may have, at least
-	// SmallestMemTable. Full ones are written to tables, and must find room for that
+	// smallestMemTable. Full ones are written to tables, and must find room for that
 	// after space has become low (5 % of the disk); a log is written ahead of each, and
 	// up to five of those are on the disk.
 	memTableShare    = 64
-	SmallestMemTable = 8 << 20
-	// tinyDiskShare applies below 256 MiB, where one SmallestMemTable and its log would take all the
+	smallestMemTable = 8 << 20
+	// tinyDiskShare applies below 256 MiB, where one smallestMemTable and its log would take all the
 	// space between low and critical.
 	tinyDiskShare = 32
 )
@@ -197,7 +196,7 @@ func (e *Engine) fitDisk(wanted uint64) uint64 {
 	if total == 0 { // it does not tell
 		return wanted
 	}
-	return min(wanted, max(total/memTableShare, SmallestMemTable), total/tinyDiskShare)
+	return min(wanted, max(total/memTableShare, smallestMemTable), total/tinyDiskShare)
 }
 
 const (
@@ -219,6 +218,12 @@ func (e *Engine) segmentBytes() int {
 func (e *Engine) hasSpare(bytes uint64) bool {
 	space := e.space.Status()
 	return !space.Known || space.Level == diskspace.OK && space.Free >= space.LowAt+bytes
+}
+
+// hasFree reports whether so many bytes fit on the disk at all, with a little room for small files.
+func (e *Engine) hasFree(bytes uint64) bool {
+	space := e.space.Status()
+	return !space.Known || space.Free >= bytes+1<<20
 }
 
 // makeDurableDirs makes the directories of both databases so that a power cut

@@ -154,9 +154,8 @@ func Incompressible(seed, size int) string {
 // HangingFS is a disk that hangs in some operations.
 type HangingFS struct {
 	vfs.FS
-	Tables    hang.Point // creation of tables of the state
-	LogTables hang.Point // and of the log
-	Syncs     hang.Point // syncs of the log's files
+	Tables hang.Point // creation of tables of the state
+	Syncs  hang.Point // syncs of the log's files
 
 }
 
@@ -169,9 +168,6 @@ type hangingFile struct {
 func (fs *HangingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.Contains(name, "/state/") && strings.HasSuffix(name, ".sst") {
 		fs.Tables.Pass()
-	}
-	if strings.Contains(name, "/log/") && strings.HasSuffix(name, ".sst") {
-		fs.LogTables.Pass()
 	}
 	f, err := fs.FS.Create(name, c)
 	if err != nil || !strings.Contains(name, "/log/") {

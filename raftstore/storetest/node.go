@@ -46,7 +46,6 @@ type Node struct {
 	Sync, Apply hang.Point // of the disk, where it is asked for
 	MayDie      bool       // Fatal is what the test wants
 	Died        chan error
-	MidUpgrade  bool // a start does not raise the cluster version
 }
 
 // NodeID returns the ID of the node with a number.
@@ -146,11 +145,7 @@ func (n *Node) TryStart() error {
 		}
 		return err
 	}
-	version := shardmap.NewestLevel
-	if n.MidUpgrade {
-		version = shardmap.OldestLevel
-	}
-	if err := store.Engine().RaiseClusterVersion(version); err != nil {
+	if err := store.Engine().RaiseClusterVersion(shardmap.NewestLevel); err != nil {
 		c.T.Fatal(err)
 	}
 	n.Store = store

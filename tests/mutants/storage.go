@@ -120,8 +120,8 @@ var storage = []Mutant{
 		Bug:  "A commit whose sync failed is answered like any other (PostgreSQL's fsyncgate; hashicorp/raft ignores what a failing disk says).",
 		Edits: []Edit{{
 			File: "raftstore/storage/logstore/writer.go",
-			Old:  "\t// Pebble reports a failed sync to its logger and then returns nil.\n\treturn d.alive()\n",
-			New:  "\treturn true\n",
+			Old:  "if err := d.segments.Sync(); err != nil {",
+			New:  "if err := d.segments.Sync(); err != nil && false {",
 		}},
 		Suite: []string{"logstore"},
 	},
@@ -199,12 +199,12 @@ var storage = []Mutant{
 		Suite: []string{"segments", "logstore"},
 	},
 	{
-		Name: "migration-ends-before-its-sync",
+		Name: "conversion-ends-before-its-sync",
 		Bug:  "The high-water mark names the segments before they are durable (LS4).",
 		Edits: []Edit{{
-			File: "raftstore/storage/logstore/migrate.go",
-			Old:  "\tif err := d.segments.Sync(); err != nil {\n\t\treturn err\n\t}\n\td.highWater.noteMigrated()\n",
-			New:  "\td.highWater.noteMigrated()\n",
+			File: "raftstore/storage/logstore/convert.go",
+			Old:  "errors.Join(d.copyContents(log, c), log.Close())",
+			New:  "d.copyContents(log, c)",
 		}},
 		Suite: []string{"logstore"},
 	},

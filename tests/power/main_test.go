@@ -67,11 +67,11 @@ type mutant struct{ file, line, broken string }
 // mutants must each be noticed by this test.
 var mutants = map[string]mutant{
 	// Nothing in the log is synced before it is acknowledged.
-	"nosync": {"raftstore/storage/logstore/store.go", "\treturn d.segments.Sync()\n", "\treturn nil\n"},
+	"nosync": {"raftstore/storage/logstore/writer.go", "err := d.segments.Sync(); err != nil {", "err := error(nil); err != nil {"},
 	// The history files are not synced before the state is flushed.
 	"nosync-history": {"raftstore/history/writer.go", "\treturn w.out.SyncData()\n", "\treturn nil\n"},
 	// One in eight writes of the log is not; the next one's sync makes it good.
-	"nosync8": {"raftstore/storage/logstore/store.go", "\treturn d.segments.Sync()\n", "\tif d.syncs.Load()%8 == 7 {\n\t\treturn nil\n\t}\n\treturn d.segments.Sync()\n"},
+	"nosync8": {"raftstore/storage/logstore/writer.go", "\tif b.sync {\n\t\tif err := d.segments.Sync();", "\tif b.sync && d.syncs.Load()%8 != 7 {\n\t\tif err := d.segments.Sync();"},
 }
 
 // overlay is a file for go build that has it read a broken copy of one source file.

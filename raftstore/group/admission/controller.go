@@ -30,7 +30,7 @@ type Options struct {
 	Name, Dir  string // of the node, for errors
 	Disk       Disk
 	RenewedKey string      // of the system shard, which is rewritten periodically; may be empty
-	Stalling   func() bool // whether either database is in a write stall
+	Stalling   func() bool // whether the state database is in a write stall
 	Now        func() time.Time
 	Mono       func() time.Duration
 	Logger     *slog.Logger
@@ -54,7 +54,7 @@ type Controller struct {
 	// The same pair for the system shard. A follower takes more, so that it keeps up with its leader.
 	systemWrites, systemEntries *rate.Limiter
 
-	stateNearStall, logNearStall, logsFull atomic.Bool
+	stateNearStall, logsFull atomic.Bool
 
 	hadSpace atomic.Bool // since the last YieldWhenLow, which owns the next two
 	lowSince time.Time

@@ -12,8 +12,7 @@ import (
 )
 
 // A write stall of the state database holds Pebble's commit lock, so it stops the apply loops of all
-// shards. One of the log database stops their proposals too. Large writes are therefore refused shortly
-// before a stall, and deletes only during one.
+// shards. Large writes are therefore refused shortly before a stall, and deletes only during one.
 
 const (
 	// SlowSublevels is how many sublevels of level 0 count as near a stall. Pebble itself would stall
@@ -40,22 +39,21 @@ func (r *Replica) checkStall(effect Effect) error {
 	return r.refusal(kverr.Overloaded, StallRetry, reason+"; try again shortly")
 }
 
-// NearStall reports whether either database is near a write stall or in one.
+// NearStall reports whether the state database is near a write stall or in one.
 func (c *Controller) NearStall() bool {
-	return c.StateNearStall() || c.logNearStall.Load() || c.opts.Stalling()
+	return c.StateNearStall() || c.opts.Stalling()
 }
 
 // StateNearStall reports whether the state database was near a write stall in the latest sample.
 func (c *Controller) StateNearStall() bool { return c.stateNearStall.Load() }
 
-// Observe takes a sample of the databases. Only one goroutine calls it.
-func (c *Controller) Observe(state *pebble.Metrics, logNearStall bool) {
+// Observe takes a sample of the state database. Only one goroutine calls it.
+func (c *Controller) Observe(state *pebble.Metrics) {
 	level0 := &state.Levels[0]
 	c.Flow.Observe(flow.Storage{
 		At: c.opts.Mono(), Flushed: level0.TableBytesFlushed + level0.TableBytesIngested,
 		Level0: uint64(level0.TablesSize), MemTables: state.MemTable.Size, Sublevels: int(level0.Sublevels),
 	})
-	c.logNearStall.Store(logNearStall) // it lasts for a part of a flush, so it is not logged
 	near := nearStall(state, c.opts.MemTableBytes, c.StateNearStall())
 	was := c.stateNearStall.Swap(near)
 	if near == was {

@@ -174,7 +174,7 @@ func (c *Job) compactLogs(ctx context.Context) error {
 			return err
 		}
 	}
-	// The logs of all groups share their tables, so they can only be rewritten together.
+	// The logs of all groups share their files, so they can only be rewritten together.
 	var kept uint64
 	for _, g := range c.opts.Groups() {
 		kept += uint64(g.Log().Bytes())
@@ -183,7 +183,6 @@ func (c *Job) compactLogs(ctx context.Context) error {
 	if !rewrite {
 		c.warn("the Raft logs were not rewritten, because the disk has no room for a copy of their remaining entries")
 	}
-	defer c.engine.Space().DiscardOldLogs()()
 	return c.engine.Log().Compact(ctx, rewrite)
 }
 

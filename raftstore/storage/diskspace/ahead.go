@@ -18,7 +18,7 @@ type ahead struct {
 	wanted  int64 // up to where the file will be written, as its writer believes
 	taken   int64 // up to where blocks were asked for
 	given   int64 // up to where they were given
-	zeroed  int64 // up to where the file has zeros, or what it had before it was reused
+	zeroed  int64 // up to where the file has zeros
 	written int64
 }
 

@@ -90,32 +90,6 @@ func TestStepsAheadOfTheWrites(t *testing.T) {
 	}
 }
 
-// A log that is kept to be written over is disk space that can be had, once it is low.
-func TestOldLogsAreGivenBackWhenSpaceIsLow(t *testing.T) {
-	r := newRig(t, nil)
-	for left, want := range map[int64]int64{50 * mib: 0, 10 * mib: 4 * mib} {
-		if err := r.write("old.log", 4*mib); err != nil {
-			t.Fatal(err)
-		}
-		r.disk.FillUp(left)
-		r.refreshNow()
-		f, err := r.FS().ReuseForWrite("d/old.log", "d/new.log", vfs.WriteCategoryUnspecified)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if got := r.disk.Free() - left; got != want {
-			t.Errorf("with %d MiB left it gave %d bytes back; want %d", left/mib, got, want)
-		}
-		r.disk.Fill(0)
-		if err := r.FS().Remove("d/new.log"); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // A log that is synced in small pieces seldom grows at a sync, one with large pieces is written
 // once, and zeros never take the place of what was written.
 func TestZerosGoAheadOfSmallSyncs(t *testing.T) {

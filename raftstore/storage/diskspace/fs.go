@@ -76,33 +76,6 @@ func (fs guardedFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: avail, TotalBytes: total, UsedBytes: total - min(avail, total)}, nil
 }
 
-// ReuseForWrite implements vfs.FS. Pebble keeps write-ahead logs to write over them
-// again, which is faster. While space is low the old one is given back instead.
-func (fs guardedFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	if fs.guard.Level() > OK || fs.guard.discardLogs.Load() {
-		if err := fs.Remove(oldname); err != nil {
-			return nil, err
-		}
-		return fs.Create(newname, category)
-	}
-	old, err := fs.FS.Stat(oldname)
-	if err != nil {
-		return nil, err
-	}
-	f, err := fs.FS.ReuseForWrite(oldname, newname, category)
-	if err != nil {
-		return nil, err
-	}
-	return &guardedFile{File: f, guard: fs.guard, name: newname, ahead: ahead{zeroed: old.Size()}}, nil
-}
-
-// DiscardOldLogs makes the file system delete write-ahead logs instead of reusing them, as it does
-// while space is low, until the returned function is called.
-func (g *Guard) DiscardOldLogs() (end func()) {
-	g.discardLogs.Store(true)
-	return func() { g.discardLogs.Store(false) }
-}
-
 // OpenReadWrite implements vfs.FS.
 func (fs guardedFS) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	return fs.wrap(name, other)(fs.FS.OpenReadWrite(name, category, opts...))

@@ -79,7 +79,6 @@ type Guard struct {
 	full           atomic.Uint64
 	refused        atomic.Uint64
 	started        atomic.Bool
-	discardLogs    atomic.Bool  // see DiscardOldLogs
 	forcing        atomic.Int32 // see ForceFlushes
 	lastFullReport atomic.Int64 // when a wait for room was last reported, in ns since 1970
 	unknown        atomic.Bool  // the disk does not report its free space

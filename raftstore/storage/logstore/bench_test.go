@@ -66,7 +66,7 @@ func BenchmarkGetLog(b *testing.B) {
 	for name, limit := range map[string]int64{"cache": 64 << 20, "database": -1} {
 		b.Run(name, func(b *testing.B) {
 			o := options(b, vfs.NewMem())
-			o.LogCacheBytes, o.MemTableBytes = limit, 64<<20
+			o.LogCacheBytes = limit
 			d := mustOpen(b, o)
 			defer mustClose(b, d)
 			g := createLog(b, d, 1)

@@ -31,7 +31,7 @@ func (d *DB) Compact(ctx context.Context, rewrite bool) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	select { // the sweeper may wait for a flush until there is space or the database is closed
+	select { // the sweeper may wait for the disk
 	case err := <-req.done:
 		return err
 	case <-ctx.Done():
@@ -68,11 +68,7 @@ func (d *DB) Shrink(roomToFlush bool) {
 
 // runSweeper frees space until the database is closed or dead.
 func (d *DB) runSweeper() {
-	err := d.sweep()
-	if err == nil {
-		err = d.cleanSegments()
-	}
-	if !errors.Is(err, errUnanswered) {
+	if err := d.cleanSegments(); !errors.Is(err, errUnanswered) {
 		d.fail(err)
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// A flush waits while the disk is full, and a store waits for its compaction before it closes the database.
-func TestACompactionCanBeCanceledDuringAFlush(t *testing.T) {
+// A copy waits while the disk is full, and a store waits for its compaction before it closes the database.
+func TestACompactionCanBeCanceledWhileItWaitsForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stall atomic.Bool
-		d := openAsItIs(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") && stall.Swap(false) {
+		d := mustOpen(t, options(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && strings.HasPrefix(op.Path, segmentsDir) && stall.Swap(false) {
 				time.Sleep(3 * time.Second)
 			}
 			return nil
@@ -28,7 +28,7 @@ func TestACompactionCanBeCanceledDuringAFlush(t *testing.T) {
 		stall.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := d.Compact(ctx, false); !errors.Is(err, context.DeadlineExceeded) {
+		if err := d.Compact(ctx, true); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the compaction outlasted its context: %v", err)
 		}
 		must(t, d.Compact(t.Context(), true))

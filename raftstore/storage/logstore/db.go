@@ -23,19 +23,15 @@ type DB struct {
 
 	members *members
 
-	// The logs are in pebble until they have been migrated, and then in segments. During the migration
-	// both exist. The sweeper changes the two fields, with the writer's turn and mu.
-	pebble        *pebble.DB
-	segments      *segments.Log
-	pebbleReaders sync.WaitGroup
-	migration     migration
+	segments *segments.Log
+	// pebble takes its place where the logs of an earlier release are only read: see loadPebble.
+	pebble *pebble.DB
 
 	writer          *writer
 	queue           chan *request
 	truncated       chan struct{} // 1: entries were truncated since the sweeper looked
 	shrinkRequests  chan bool     // 1: see Shrink
 	compactRequests chan compactRequest
-	flushed         chan struct{}  // 1: Pebble has flushed since the sweeper looked
 	stop            chan struct{}  // closed when the last caller has left
 	workers         sync.WaitGroup // writer, high-water mark and sweeper
 	users           sync.WaitGroup // callers inside
@@ -43,19 +39,14 @@ type DB struct {
 	closed          chan struct{}  // closed at Close's end
 	closeErr        error          // readable after closed
 
-	retiredLogs map[uint64]bool // writer only: groups whose log may still be in tables
-
 	level atomic.Int32 // the cluster's
 
-	opened  atomic.Bool // from here on a failing log file is the end (guardedFS)
 	failing atomic.Bool
 	dead    chan struct{}
 	cause   error // readable after dead
 
 	pendingSince          atomic.Int64 // 1 + nanoseconds after start; 0: none
 	syncs, entries, bytes atomic.Uint64
-	flushedMemTables      atomic.Int64
-	excised               atomic.Uint64
 	syncTimes             histogram.Histogram
 	lastSync              atomic.Int64 // its duration
 	syncBefore            atomic.Int64 // that of the one before it
@@ -145,13 +136,6 @@ func (d *DB) Info(group uint64) Info {
 	}
 	info.Quarantined, _ = d.members.quarantine(Member{group, s.replica})
 	return info
-}
-
-// NearStall reports, by a result of Metrics, whether the last memtable is half full while the one
-// before is still being flushed. When it is full all appends wait, and raft's heartbeats behind them.
-func (d *DB) NearStall(m *pebble.Metrics) bool {
-	all := stopMemtables * d.opts.MemTableBytes
-	return m != nil && m.MemTable.Size >= all && m.WAL.Size >= all-d.opts.MemTableBytes/2
 }
 
 // LastSyncTime is how long the latest sync took.

@@ -1,6 +1,6 @@
 // Package logstore keeps the Raft logs and the votes of all groups of a node in
 // one database, so that groups share their fsyncs. That database is a directory of segments (package
-// segments), or Pebble until the cluster version allows those.
+// segments). Earlier releases used Pebble, and [Open] converts what they have left.
 //
 // It does not know what entries mean, does not take snapshots, and does not
 // start or stop groups. It is no raft.MonotonicLogStore: raft would then wipe
@@ -37,12 +37,8 @@
 //     a sync, and lowered before what takes something back. The loss of an ingest's end alone is no
 //     corruption: the marker is back, and boot ends the ingest again. The mark covers each group's last
 //     index, term and vote, and a replica whose log comes back shorter must not vote.
-//   - LS3: what is excised from Pebble's tables is truncated durably. Boundaries are
-//     looked up and synced by the writer before the flush, and checked again by
-//     it when it excises, since another replica's log begins lower.
-//   - LS4: the logs move from Pebble to segments only after the cluster version that allows it is
-//     durable. The high-water mark says which of the two has them, and changes only when the
-//     segments have everything durably.
+//   - LS4: the high-water mark says whether Pebble or the segments have the logs. It changes only when
+//     the segments have everything durably, and Pebble's files are unchanged until then.
 //   - L5 (see package truncation): the log's beginning is truncated only up to what pins allow, and not
 //     while an ingest is marked. PinnedBytes says what that costs; whoever pins bounds it.
 //   - S3: a vote is one record, written in one synced batch (https://github.com/hashicorp/raft/issues/661).
@@ -86,8 +82,8 @@
 // next batch. Creations, retirements and quarantines have a batch of their own. While
 // requests do not overlap, a caller commits on its own goroutine instead. A leader can reserve a
 // place in the next batch ([Group.Reserve]). A second goroutine refreshes the
-// high-water mark, at most once per second. The sweeper frees the space of truncated entries, and
-// migrates the logs, for which it takes the writer's turn. All three end with Close.
+// high-water mark, at most once per second. The sweeper frees the space of truncated entries.
+// All three end with Close.
 //
 // DB.mu guards the set of groups and the count of callers; Group.mu guards what readers
 // of a group see; the cache, the high-water marks, the reservations and the set of known replicas
@@ -101,8 +97,4 @@
 // return: an error would make raft panic (CurrentTerm, GetLog) or believe that
 // nothing was written. It waits for Close and then ends its goroutine by
 // runtime.Goexit. So after a fatal error: Close first, then wait for raft's shutdown.
-//
-// Pebble panics when it cannot rotate its log, and repeats a failed flush at once
-// and for ever. A process that ends at Fatal sees neither; for tests that inject
-// errors the file system is wrapped, see guardedFS.
 package logstore

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"math"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Layout of the database. Numbers are big-endian; kinds are on disk. Segments use the same keys for
+// Layout of the database. Numbers are big-endian; kinds are on disk. Segments use these keys for
 // records, and need none for entries.
 //
 //	00                                  → store format u32
@@ -19,9 +18,7 @@ import (
 //	01 | group u64 | 10 | index u64     → log entry
 //	02 | kind u8 | group u64 | replica u64 → what is known of a replica for ever
 //
-// Entries come last, so that one seek past a group's few records finds the
-// beginning of its log and one seek before the next group its end. Records of
-// replicas outlive their group's, so that a group goes with one range.
+// Only the Pebble databases of earlier releases have keys of entries.
 const (
 	metaSpace   = 0x00
 	groupSpace  = 0x01
@@ -61,24 +58,7 @@ func recordKey(group uint64, k kind) []byte {
 }
 
 func entryKey(group, index uint64) []byte {
-	b := make([]byte, entryKeyLen)
-	putEntryKey(b, group, index)
-	return b
-}
-
-func putEntryKey(b []byte, group, index uint64) {
-	b[0] = groupSpace
-	binary.BigEndian.PutUint64(b[1:], group)
-	b[9] = byte(kindEntry)
-	binary.BigEndian.PutUint64(b[10:], index)
-}
-
-// groupEnd is the first key after all keys of a group.
-func groupEnd(group uint64) []byte {
-	if group == math.MaxUint64 {
-		return []byte{groupSpace + 1}
-	}
-	return recordKey(group+1, 0)
+	return binary.BigEndian.AppendUint64(recordKey(group, kindEntry), index)
 }
 
 // parsedKey is a key of a group; index is 0 unless it is an entry's.

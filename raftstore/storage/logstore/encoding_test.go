@@ -93,7 +93,7 @@ func FuzzParseKey(f *testing.F) {
 		if k.kind == kindEntry {
 			again = entryKey(k.group, k.index)
 		}
-		if !bytes.Equal(again, b) || bytes.Compare(b, groupEnd(k.group)) >= 0 {
+		if !bytes.Equal(again, b) {
 			t.Fatalf("%x is %+v", b, k)
 		}
 	})

@@ -13,16 +13,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/ringfort/ringfort/internal/dbevents"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testing/testtier"
-	"github.com/ringfort/ringfort/raftstore/storage/pebblefix"
 	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
@@ -56,9 +53,7 @@ func deadly(t testing.TB, fs vfs.FS) (Options, *atomic.Int32) {
 
 // Every change that a broken disk meets kills the database once and is never
 // answered to raft, with no matter which error.
-func TestLS1_DiskErrorIsNeverAnAnswer(t *testing.T) { eachStore(t, diskErrorIsNeverAnAnswer) }
-
-func diskErrorIsNeverAnAnswer(t *testing.T, open opener) {
+func TestLS1_DiskErrorIsNeverAnAnswer(t *testing.T) {
 	wal := func(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".log") }
 	faults := map[string]func(errorfs.Op) bool{
 		"wal sync":  func(op errorfs.Op) bool { return wal(op) && isSync(op) },
@@ -83,7 +78,7 @@ func diskErrorIsNeverAnAnswer(t *testing.T, open opener) {
 				synctest.Test(t, func(t *testing.T) {
 					disk := newFaultyDisk(vfs.NewCrashableMem(), match)
 					o, deaths := deadly(t, disk)
-					d := open(t, o)
+					d := mustOpen(t, o)
 					g := createLog(t, d, 7)
 					must(t, g.StoreLogs(entries(11, 10, 5)))
 					time.Sleep(2 * markInterval) // the mark says 20
@@ -147,92 +142,6 @@ func TestL1_BrokenLogsStopTheDatabase(t *testing.T) {
 				t.Errorf("answered, or %d deaths", deaths.Load())
 			}
 		})
-	}
-}
-
-// Whatever Pebble itself does with a failing disk, the process lives, the bubble's
-// time goes on, and there is one death: a failed flush is repeated at once and
-// for ever, a failed rotation of the log is a panic.
-func TestFailuresInsidePebble(t *testing.T) {
-	has := func(suffix string, kinds ...errorfs.OpKind) func(errorfs.Op) bool {
-		return func(op errorfs.Op) bool { return strings.HasSuffix(op.Path, suffix) && slices.Contains(kinds, op.Kind) }
-	}
-	for name, match := range map[string]func(errorfs.Op) bool{
-		"table create":   has(".sst", errorfs.OpCreate),
-		"table write":    has(".sst", errorfs.OpFileWrite),
-		"table sync":     has(".sst", errorfs.OpFileSync, errorfs.OpFileSyncData),
-		"log create":     has(".log", errorfs.OpCreate, errorfs.OpReuseForWrite),
-		"log sync":       has(".log", errorfs.OpFileSync, errorfs.OpFileSyncData),
-		"directory sync": has("/"+databaseName, errorfs.OpFileSync),
-		"manifest sync":  func(op errorfs.Op) bool { return strings.Contains(op.Path, "MANIFEST") && isSync(op) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				fs := vfs.NewCrashableMem()
-				disk := newFaultyDisk(fs, match)
-				o, deaths := deadly(t, disk)
-				d := openAsItIs(t, o)
-				g := createLog(t, d, 7)
-				must(t, g.StoreLogs(entries(11, 10, 5)))
-				must(t, g.DeleteRange(10, 15))
-				time.Sleep(flushDelay - time.Second)
-				must(t, g.StoreLogs(entries(21, 1, 5)))
-				before := newestLog(t, fs)
-				disk.broken.Store(true) // the first to meet it is a rotation and flush, or a probe
-				time.Sleep(2 * flushDelay)
-				if deaths.Load() != 1 {
-					t.Errorf("%d deaths", deaths.Load())
-				}
-				if after := newestLog(t, fs); name == "log sync" && after != before {
-					t.Errorf("after the failure of %s the log went on in %s", before, after)
-				}
-				left := crashed(fs)
-				d.Close()
-				wantEntries(t, openPebble(t, left).Group(7), 15, entries(15, 7, 5))
-			})
-		})
-	}
-}
-
-// newestLog is the name of the log with the highest number.
-func newestLog(t testing.TB, fs vfs.FS) string {
-	t.Helper()
-	names, err := fs.List(testDir + "/" + databaseName)
-	must(t, err)
-	return slices.Max(slices.DeleteFunc(names, func(name string) bool { return !isLog(name) }))
-}
-
-func TestCorruptTableKills(t *testing.T) {
-	fs := vfs.NewCrashableMem()
-	o, deaths := deadly(t, fs)
-	o.LogCacheBytes = -1
-	d := openAsItIs(t, o)
-	g := createLog(t, d, 7)
-	must(t, g.StoreLogs(entries(11, 100, 5)))
-	must(t, d.pebble.Flush())
-	mustClose(t, d)
-	dir := testDir + "/" + databaseName
-	names, err := fs.List(dir)
-	must(t, err)
-	for _, name := range names {
-		if strings.HasSuffix(name, ".sst") {
-			b := readFile(t, fs, dir+"/"+name)
-			for i := range len(b) / 2 {
-				b[i] ^= 0xff
-			}
-			writeFile(t, fs, dir+"/"+name, b)
-		}
-	}
-	d, err = Open(o)
-	if err == nil {
-		died := make(chan bool)
-		go func() { died <- neverAnswers(func() { d.Group(7).GetLog(50, &raft.Log{}) }) }()
-		<-d.dead
-		d.Close()
-		<-died
-	}
-	if deaths.Load() != 1 {
-		t.Errorf("open says %v, %d deaths", err, deaths.Load())
 	}
 }
 
@@ -316,81 +225,18 @@ func startRaft(t testing.TB, d *DB, group uint64, id string, trans *raft.InmemTr
 	return n
 }
 
-// largeEntries are as much as a memtable each.
-func largeEntries(index uint64, count int) []*raft.Log {
-	logs := entries(index, count, 5)
-	for _, l := range logs {
-		l.Data = make([]byte, 200<<10)
-	}
-	return logs
-}
-
-// A flush that does not get on makes writes wait, which is counted.
-func TestWriteStallsAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var hang atomic.Bool
-		release := make(chan struct{})
-		fs := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") && hang.Load() {
-				<-release
-			}
-			return nil
-		}))
-		o := options(t, fs)
-		o.Events = new(dbevents.Counter)
-		d := openAsItIs(t, o)
-		defer mustClose(t, d)
-		g := createLog(t, d, 7)
-		hang.Store(true)
-		done := make(chan error)
-		go func() {
-			var err error
-			for i := 0; i < 6 && err == nil; i++ {
-				err = g.StoreLogs(largeEntries(11+uint64(i), 1))
-			}
-			done <- err
-		}()
-		time.Sleep(time.Second)
-		if e := o.Events.Events(); e.Stalls != 1 || !e.Stalling || e.Stalled < 900*time.Millisecond {
-			t.Errorf("during a stall: %+v", e)
-		}
-		hang.Store(false)
-		close(release)
-		must(t, <-done)
-		if e := o.Events.Events(); e.Stalling || e.Stalled < 900*time.Millisecond || e.Stalled > 1100*time.Millisecond {
-			t.Errorf("after it: %+v", e)
-		}
-	})
-}
-
-// What ends the database is counted before it does.
-func TestFailuresAreCounted(t *testing.T) {
-	o, deaths := deadly(t, vfs.NewCrashableMem())
-	o.Events = new(dbevents.Counter)
-	d := mustOpen(t, o)
-	listener := d.events()
-	listener.BackgroundError(errorfs.ErrInjected)
-	listener.DataCorruption(pebble.DataCorruptionInfo{})
-	if e := o.Events.Events(); e.BackgroundErrors != 1 || e.Corruptions != 1 || deaths.Load() != 1 {
-		t.Errorf("%+v, %d deaths", e, deaths.Load())
-	}
-	if d.Close() == nil {
-		t.Error("a dead database closed without an error")
-	}
-}
-
 // A flipped bit or a missing byte in any record, or in its key, is refused at
 // start: each of them decides who votes or what a log is.
 func TestDamagedRecordsAreRefused(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := openAsItIs(t, options(t, fs))
+	d := mustOpen(t, options(t, fs))
 	must(t, createLog(t, d, 7).StoreLogs(entries(11, 3, 5)))
 	must(t, castVote(d.Group(7), 5, "a"))
 	must(t, d.MarkIngest(7, 40, 6))
 	must(t, d.Retire(8, 3))
 	must(t, d.Quarantine(9, 4, "bad"))
+	stored := d.segments.Contents().Records
 	mustClose(t, d)
-	path := testDir + "/" + databaseName
 	records := map[string][]byte{
 		"boundary": recordKey(7, kindBoundary), "term": recordKey(7, kindTerm), "vote": recordKey(7, kindVote),
 		"marker":    recordKey(7, kindIngest),
@@ -398,16 +244,12 @@ func TestDamagedRecordsAreRefused(t *testing.T) {
 	}
 	for name, key := range records {
 		t.Run(name, func(t *testing.T) {
-			damage := func(what string, change func(p *pebble.DB, value []byte) error) {
+			damage := func(what string, storedKey, value []byte) {
 				hurt := crashed(fs)
-				p, err := pebble.Open(path, &pebble.Options{FS: hurt, FormatMajorVersion: pebble.FormatNewest, Logger: pebblefix.Logger{Log: d.opts.Logger, Fatal: d.fail}})
-				must(t, err)
-				v, closer, err := p.Get(key)
-				must(t, err)
-				v = bytes.Clone(v)
-				must(t, closer.Close())
-				must(t, change(p, v))
-				must(t, p.Close())
+				d := mustOpen(t, options(t, hurt))
+				must(t, writeRaw(d, segments.Change{Kind: segments.DeleteRecord, Head: key}))
+				must(t, setRecord(d, storedKey, value))
+				mustClose(t, d)
 				d, err := Open(options(t, hurt))
 				if err == nil {
 					mustClose(t, d)
@@ -417,26 +259,21 @@ func TestDamagedRecordsAreRefused(t *testing.T) {
 					t.Errorf("%s: opened with %v", what, err)
 				}
 			}
+			flipped := func(b []byte, i int) []byte {
+				b = bytes.Clone(b)
+				b[i] ^= 1
+				return b
+			}
+			value := stored[string(key)]
 			for i := range key {
-				damage(fmt.Sprintf("bit in byte %d of the key", i), func(p *pebble.DB, v []byte) error {
-					other := bytes.Clone(key)
-					other[i] ^= 1
-					return errors.Join(p.Delete(key, nil), p.Set(other, v, pebble.Sync))
-				})
+				damage(fmt.Sprintf("bit in byte %d of the key", i), flipped(key, i), value)
 			}
-			var size int
-			damage("last byte", func(p *pebble.DB, v []byte) error {
-				size = len(v)
-				return p.Set(key, v[:len(v)-1], pebble.Sync)
-			})
-			for i := range size {
-				damage(fmt.Sprintf("bit in byte %d of %d", i, size), func(p *pebble.DB, v []byte) error {
-					v[i] ^= 1
-					return p.Set(key, v, pebble.Sync)
-				})
+			for i := range value {
+				damage(fmt.Sprintf("bit in byte %d of %d", i, len(value)), key, flipped(value, i))
 			}
-			damage("one byte more", func(p *pebble.DB, v []byte) error { return p.Set(key, append(v, 0), pebble.Sync) })
-			damage("empty", func(p *pebble.DB, _ []byte) error { return p.Set(key, nil, pebble.Sync) })
+			damage("last byte", key, value[:len(value)-1])
+			damage("one byte more", key, append(bytes.Clone(value), 0))
+			damage("empty", key, nil)
 		})
 	}
 }
@@ -455,9 +292,9 @@ func TestRecordsOfAnotherLengthAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := openAsItIs(t, options(t, fs))
+			d := mustOpen(t, options(t, fs))
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 3, 5)))
-			must(t, d.pebble.Set(c.key, seal(c.key, c.body), pebble.Sync))
+			must(t, setRecord(d, c.key, seal(c.key, c.body)))
 			left := crashed(fs)
 			mustClose(t, d)
 			d, err := Open(options(t, left))
@@ -476,10 +313,6 @@ func TestRecordsOfAnotherLengthAreRefused(t *testing.T) {
 // costs nothing.
 func TestL3_FlippedByteOfAChange(t *testing.T) {
 	testtier.Require(t, testtier.Gate)
-	eachStore(t, flippedByteOfAChange)
-}
-
-func flippedByteOfAChange(t *testing.T, open opener) {
 	for _, c := range changes() {
 		if c.lazy {
 			continue
@@ -487,8 +320,7 @@ func flippedByteOfAChange(t *testing.T, open opener) {
 		t.Run(c.name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
 			o := options(t, fs)
-			o.MemTableBytes = 8 << 20
-			d := open(t, o)
+			d := mustOpen(t, o)
 			g := createLog(t, d, 7)
 			must(t, g.StoreLogs(entries(11, 5, 5)))
 			must(t, castVote(g, 5, "a"))

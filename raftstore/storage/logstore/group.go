@@ -42,7 +42,6 @@ type Group struct {
 	pins   []*pin // few
 	wanted uint64 // how far the last truncation would have gone without them
 
-	swept     uint64 // writer only: what was truncated below it is out of the tables
 	batch     uint64 // writer only: the last batch this group was in
 	committed uint64 // writer only: the last commit it took part in, for pacing
 }

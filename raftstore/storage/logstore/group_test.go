@@ -8,12 +8,12 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/ringfort/ringfort/internal/durable"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -197,9 +197,9 @@ func TestL2_CreationRefusals(t *testing.T) {
 
 func TestOlderFormatIsRefused(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := openAsItIs(t, options(t, fs))
+	d := mustOpen(t, options(t, fs))
 	must(t, createLog(t, d, 7).StoreLogs(entries(11, 2, 5)))
-	must(t, d.pebble.Set(formatKey, binary.BigEndian.AppendUint32(nil, storeFormat-1), pebble.Sync))
+	must(t, setRecord(d, formatKey, binary.BigEndian.AppendUint32(nil, storeFormat-1)))
 	_, err := Open(options(t, crashed(fs)))
 	if !errors.Is(err, kverr.Format) || !strings.Contains(err.Error(), "import it into a new cluster") {
 		t.Errorf("opened with %v", err)
@@ -209,19 +209,16 @@ func TestOlderFormatIsRefused(t *testing.T) {
 
 func TestLevelIsKept(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := openAsItIs(t, options(t, fs))
+	d := mustOpen(t, options(t, fs))
 	stored := func(d *DB) uint32 {
-		v, closer, err := d.pebble.Get(formatKey)
-		must(t, err)
-		defer closer.Close()
-		return binary.BigEndian.Uint32(v)
+		return binary.BigEndian.Uint32(d.segments.Contents().Records[string(formatKey)])
 	}
 	if d.Level() != 1 || stored(d) != 3 { // what the first release compares
 		t.Errorf("a new database has level %d, format %d", d.Level(), stored(d))
 	}
 	must(t, d.RaiseLevel(2))
 	must(t, d.RaiseLevel(1))
-	again := openAsItIs(t, options(t, crashed(fs)))
+	again := mustOpen(t, options(t, crashed(fs)))
 	if d.Level() != 2 || again.Level() != 2 || stored(again) != 4 {
 		t.Errorf("raised to level %d; after a crash it is %d, format %d", d.Level(), again.Level(), stored(again))
 	}
@@ -229,14 +226,18 @@ func TestLevelIsKept(t *testing.T) {
 	mustClose(t, again)
 }
 
+func setEntry(d *DB, index uint64, value []byte) error {
+	return writeRaw(d, segments.Change{Kind: segments.PutEntry, Group: 7, Index: index, Head: value})
+}
+
 func TestNewerFormatIsRefused(t *testing.T) {
 	for name, change := range map[string]func(*DB) error{
 		"store": func(d *DB) error {
-			return d.pebble.Set(formatKey, binary.BigEndian.AppendUint32(nil, formatOf(shardmap.NewestLevel)+1), pebble.Sync)
+			return setRecord(d, formatKey, binary.BigEndian.AppendUint32(nil, formatOf(shardmap.NewestLevel)+1))
 		},
-		"value":     func(d *DB) error { return d.pebble.Set(entryKey(7, 12), []byte{valueFormat + 1, 0}, pebble.Sync) },
-		"kind":      func(d *DB) error { return d.pebble.Set(recordKey(7, 9), []byte{valueFormat}, pebble.Sync) },
-		"key space": func(d *DB) error { return d.pebble.Set([]byte{9, 9}, nil, pebble.Sync) },
+		"value":     func(d *DB) error { return setEntry(d, 12, []byte{valueFormat + 1, 0}) },
+		"kind":      func(d *DB) error { return setRecord(d, recordKey(7, 9), []byte{valueFormat}) },
+		"key space": func(d *DB) error { return setRecord(d, []byte{9, 9}, nil) },
 		"high-water mark": func(d *DB) error {
 			d.highWater.turn <- struct{}{}
 			b := encodeHighWater(highWaterFile{})
@@ -247,7 +248,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := openAsItIs(t, options(t, fs))
+			d := mustOpen(t, options(t, fs))
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 2, 5)))
 			must(t, change(d))
 			_, err := Open(options(t, crashed(fs)))
@@ -263,19 +264,23 @@ func TestNewerFormatIsRefused(t *testing.T) {
 }
 
 func TestDamagedRecordsAreCorruption(t *testing.T) {
-	for name, change := range map[string]func(*pebble.DB) error{
-		"short boundary": func(p *pebble.DB) error { return p.Set(recordKey(7, kindBoundary), []byte{valueFormat}, pebble.Sync) },
-		"long term":      func(p *pebble.DB) error { return p.Set(recordKey(7, kindTerm), make([]byte, 30), pebble.Sync) },
-		"no boundary":    func(p *pebble.DB) error { return p.Delete(recordKey(7, kindBoundary), pebble.Sync) },
-		"hole":           func(p *pebble.DB) error { return p.Delete(entryKey(7, 11), pebble.Sync) },
-		"bad format key": func(p *pebble.DB) error { return p.Set(formatKey, nil, pebble.Sync) },
-		"empty entry":    func(p *pebble.DB) error { return p.Set(entryKey(7, 12), []byte{valueFormat}, pebble.Sync) },
+	for name, change := range map[string]func(*DB) error{
+		"short boundary": func(d *DB) error { return setRecord(d, recordKey(7, kindBoundary), []byte{valueFormat}) },
+		"long term":      func(d *DB) error { return setRecord(d, recordKey(7, kindTerm), make([]byte, 30)) },
+		"no boundary": func(d *DB) error {
+			return writeRaw(d, segments.Change{Kind: segments.DeleteRecord, Head: recordKey(7, kindBoundary)})
+		},
+		"hole": func(d *DB) error {
+			return writeRaw(d, segments.Change{Kind: segments.DeleteEntries, Group: 7, Index: 11, End: 12})
+		},
+		"bad format key": func(d *DB) error { return setRecord(d, formatKey, nil) },
+		"empty entry":    func(d *DB) error { return setEntry(d, 12, []byte{valueFormat}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			d := openPebble(t, fs)
+			d := openDisk(t, fs)
 			must(t, createLog(t, d, 7).StoreLogs(entries(11, 2, 5)))
-			must(t, change(d.pebble))
+			must(t, change(d))
 			_, err := Open(options(t, crashed(fs)))
 			var damage *CorruptError
 			if !errors.As(err, &damage) && !errors.Is(err, kverr.Format) {

@@ -107,13 +107,6 @@ func (h *highWaterWriter) noteMembers(ms *members) {
 	h.notify()
 }
 
-// noteMigrated makes the next write say that the logs are in segments.
-func (h *highWaterWriter) noteMigrated() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.noted.migrated = true
-}
-
 func (h *highWaterWriter) notify() { wake.Up(h.changed) }
 
 // lowerLast takes a group's last entry back.

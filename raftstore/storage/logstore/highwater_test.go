@@ -13,13 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
 	"github.com/ringfort/ringfort/internal/durable"
-	"github.com/ringfort/ringfort/raftstore/storage/pebblefix"
 )
 
 func readFile(t testing.TB, fs vfs.FS, path string) []byte {
@@ -133,72 +131,12 @@ func wholeLog(logs []*raft.Log, name string) (boundary uint64, _ []*raft.Log) {
 	return 10, logs
 }
 
-// A flipped byte anywhere in the newest WAL is refused, by Pebble or by the mark,
-// or costs nothing. Without the flush at creation or without the mark it silently
-// costs acknowledged entries.
-func TestL3_FlippedByteInTheLog(t *testing.T) {
-	fs := vfs.NewCrashableMem()
-	o := options(t, fs)
-	o.MemTableBytes = 8 << 20 // one WAL for all
-	d := openAsItIs(t, o)
-	g := createLog(t, d, 7)
-	want := entries(11, 1200, 5)
-	for _, l := range want {
-		l.Data = make([]byte, 100)
-	}
-	for i := range want {
-		must(t, g.StoreLogs(want[i:i+1]))
-	}
-	must(t, d.highWater.write())
-	disk := crashed(fs)
-	mustClose(t, d)
-	wal := newestWAL(t, disk)
-	size := len(readFile(t, disk, wal))
-	refused := 0
-	for _, where := range []float64{0.01, 0.3, 0.6, 0.9, 0.97, 0.98, 0.99, 0.999} {
-		hurt := crashed(disk)
-		b := readFile(t, hurt, wal)
-		b[int(float64(size)*where)] ^= 0x40
-		writeFile(t, hurt, wal, b)
-		if where < 0.7 { // Pebble's own part, which the mark would hide
-			p, err := pebble.Open(testDir+"/"+databaseName, &pebble.Options{
-				FS: crashed(hurt), FormatMajorVersion: pebble.FormatNewest, Logger: pebblefix.Logger{Log: d.opts.Logger, Fatal: d.fail},
-			})
-			if err == nil {
-				t.Errorf("Pebble opened a log with a flipped byte at %g of it", where)
-				must(t, p.Close())
-			}
-		}
-		o.FS = hurt
-		d, err := Open(o)
-		if err != nil {
-			refused++
-			continue
-		}
-		wantEntries(t, d.Group(7), 10, want)
-		mustClose(t, d)
-	}
-	if refused < 6 {
-		t.Errorf("only %d of 8 damaged logs refused", refused)
-	}
-}
-
-// newestWAL finds the newest segment, or else Pebble's log with most bytes in it.
+// newestWAL finds the newest segment.
 func newestWAL(t testing.TB, fs vfs.FS) string {
 	t.Helper()
-	if names, err := fs.List(segmentsDir); err == nil {
-		return segmentsDir + "/" + slices.Max(names)
-	}
-	dir := testDir + "/" + databaseName
-	names, err := fs.List(dir)
+	names, err := fs.List(segmentsDir)
 	must(t, err)
-	best, most := "", 0
-	for _, name := range names {
-		if n := len(readFile(t, fs, dir+"/"+name)); strings.HasSuffix(name, ".log") && n > most {
-			best, most = dir+"/"+name, n
-		}
-	}
-	return best
+	return segmentsDir + "/" + slices.Max(names)
 }
 
 // The mark on disk must be lowered before the truncation can be durable, however
@@ -309,10 +247,10 @@ func TestL3_MarkKnowsOrdersAtOnce(t *testing.T) {
 
 func TestL3_MissingMark(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	d := openAsItIs(t, options(t, fs))
+	d := mustOpen(t, options(t, fs))
 	mustClose(t, d)
 	must(t, fs.Remove(highWaterPath)) // creation cut short: no group can exist
-	d = openAsItIs(t, options(t, fs))
+	d = mustOpen(t, options(t, fs))
 	createLog(t, d, 7)
 	mustClose(t, d)
 	must(t, fs.Remove(highWaterPath))
@@ -322,7 +260,7 @@ func TestL3_MissingMark(t *testing.T) {
 	}
 
 	fs = vfs.NewCrashableMem() // nothing but tombstones
-	d = openAsItIs(t, options(t, fs))
+	d = mustOpen(t, options(t, fs))
 	must(t, d.Retire(7, 1))
 	mustClose(t, d)
 	must(t, fs.Remove(highWaterPath))

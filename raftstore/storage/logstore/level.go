@@ -19,11 +19,7 @@ func (d *DB) RaiseLevel(level int) error {
 	if level <= d.Level() {
 		return nil
 	}
-	if err := d.do(&request{op: &levelOp{db: d, level: level}}); err != nil {
-		return err
-	}
-	d.migrateIfAllowed()
-	return nil
+	return d.do(&request{op: &levelOp{db: d, level: level}})
 }
 
 type levelOp struct {

@@ -35,11 +35,6 @@ func (d *DB) load(c segments.Contents) error {
 			return err
 		}
 	}
-	for m := range d.members.retired {
-		if d.mu.groups[m.Group] == nil {
-			d.retiredLogs[m.Group] = true
-		}
-	}
 	return nil
 }
 

@@ -11,9 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
-	"github.com/ringfort/ringfort/internal/feature"
 	_ "github.com/ringfort/ringfort/internal/testing/racebubble"
-	"github.com/ringfort/ringfort/shardmap"
+	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -24,43 +23,15 @@ const testDir = "node/log"
 // dead database wait for a Close that would not come.
 func options(t testing.TB, fs vfs.FS) Options {
 	return Options{
-		FS: fs, Dir: testDir, MemTableBytes: 256 << 10, SegmentBytes: 64 << 10, LogCacheBytes: 64 << 10, minSweepBytes: 1,
+		FS: fs, Dir: testDir, SegmentBytes: 64 << 10, LogCacheBytes: 64 << 10,
 		Fatal: func(err error) { panic(fmt.Sprintf("%s: the database died: %v", t.Name(), err)) },
 	}
 }
 
-// mustOpen opens a database at the newest cluster version, at which a new one has segments.
+// reclaim frees the space of truncated entries.
+func reclaim(d *DB, rewrite bool) error { return d.Compact(context.Background(), rewrite) }
+
 func mustOpen(t testing.TB, o Options) *DB {
-	t.Helper()
-	d := openAsItIs(t, o)
-	must(t, d.RaiseLevel(shardmap.NewestLevel))
-	return d
-}
-
-// opener is mustOpen or openAsItIs.
-type opener func(testing.TB, Options) *DB
-
-// eachStore runs a test on segments and on Pebble.
-func eachStore(t *testing.T, test func(*testing.T, opener)) {
-	t.Run("segments", func(t *testing.T) { test(t, mustOpen) })
-	t.Run("pebble", func(t *testing.T) { test(t, openAsItIs) })
-}
-
-// reclaim frees the space of truncated entries. In Pebble, flush says whether a flush comes first, as
-// it should.
-func reclaim(d *DB, flush bool) error {
-	if feature.LogSegments.EnabledAt(d.Level()) {
-		return d.Compact(context.Background(), flush)
-	}
-	due, err := d.truncatedSpans()
-	if err == nil && flush {
-		err = d.pebble.Flush()
-	}
-	return errors.Join(err, d.excise(due))
-}
-
-// openAsItIs keeps the cluster version, so a new database stays in Pebble.
-func openAsItIs(t testing.TB, o Options) *DB {
 	t.Helper()
 	d, err := Open(o)
 	if err != nil {
@@ -73,14 +44,6 @@ func openAsItIs(t testing.TB, o Options) *DB {
 func openDisk(t testing.TB, fs vfs.FS) *DB {
 	t.Helper()
 	d := mustOpen(t, options(t, fs))
-	t.Cleanup(func() { d.Close() })
-	return d
-}
-
-// openPebble is openDisk for a database that stays in Pebble.
-func openPebble(t testing.TB, fs vfs.FS) *DB {
-	t.Helper()
-	d := openAsItIs(t, options(t, fs))
 	t.Cleanup(func() { d.Close() })
 	return d
 }
@@ -112,6 +75,26 @@ func entries(index uint64, count int, term uint64) []*raft.Log {
 		logs[i] = &raft.Log{Index: at, Term: term, Type: raft.LogCommand, Data: fmt.Appendf(nil, "entry %d of term %d", at, term)}
 	}
 	return logs
+}
+
+// fill writes 2 MB of log, which takes many segments.
+func fill(t testing.TB, g *Group) (last uint64) {
+	t.Helper()
+	index := uint64(10)
+	for range 200 {
+		index++
+		must(t, g.StoreLogs(sized(index, 1, 10_000)))
+	}
+	return index
+}
+
+// setRecord stores a record durably, behind the back of the database.
+func setRecord(d *DB, key, value []byte) error {
+	return writeRaw(d, segments.Change{Kind: segments.SetRecord, Head: key, Body: value})
+}
+
+func writeRaw(d *DB, changes ...segments.Change) error {
+	return errors.Join(d.segments.Write(changes), d.segments.Sync())
 }
 
 func first(t testing.TB, g *Group) uint64 {

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/ringfort/ringfort/internal/dbformat"
 	"github.com/ringfort/ringfort/internal/durable"
 	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
@@ -27,6 +24,9 @@ const (
 //
 // A missing mark is a first start only while no group is stored: creation writes
 // the mark before Open returns, so groups without one mean that files were lost.
+//
+// It converts the logs of an earlier release. The error is NoSpace if the disk has no room for that,
+// and those logs are then unchanged.
 func Open(o Options) (*DB, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -40,26 +40,20 @@ func Open(o Options) (*DB, error) {
 		close(d.released)
 		return nil, errors.Join(err, d.closeStores())
 	}
-	d.opened.Store(true)
-	if len(d.mu.groups)+len(d.retiredLogs) > 0 {
-		d.wakeSweeper() // by an earlier process
-	}
 	d.writer = &writer{db: d, queue: d.queue, stop: d.stop, turn: make(chan struct{}, 1)}
 	d.workers.Go(d.writer.run)
 	d.workers.Go(d.refresh)
 	d.workers.Go(d.runSweeper)
-	d.migrateIfAllowed()
 	return d, nil
 }
 
 func newDB(o Options) *DB {
 	d := &DB{
-		opts: o, start: time.Now(), cache: newCache(o.LogCacheBytes), members: newMembers(), migration: newMigration(),
-		queue: make(chan *request, queueLen), truncated: make(chan struct{}, 1), shrinkRequests: make(chan bool, 1), flushed: make(chan struct{}, 1), stop: make(chan struct{}),
+		opts: o, start: time.Now(), cache: newCache(o.LogCacheBytes), members: newMembers(),
+		queue: make(chan *request, queueLen), truncated: make(chan struct{}, 1), shrinkRequests: make(chan bool, 1), stop: make(chan struct{}),
 		compactRequests: make(chan compactRequest),
 		released:        make(chan struct{}), closed: make(chan struct{}), dead: make(chan struct{}),
 	}
-	d.retiredLogs = make(map[uint64]bool)
 	d.mu.groups = make(map[uint64]*Group)
 	return d
 }
@@ -72,27 +66,25 @@ func (d *DB) segmentOptions() segments.Options {
 	}
 }
 
-// prepare opens the store that the high-water mark names, and removes what is left of the other.
+// prepare opens the segments, which the first start creates.
 func (d *DB) prepare() error {
 	file, found, err := readHighWater(d.opts.FS, d.opts.Dir)
 	if err != nil {
 		return err
 	}
-	if file.migrated {
-		err = d.openSegments(file)
-	} else {
-		err = d.openPebble(file, found)
+	if !file.migrated {
+		if err := convert(d.opts, file, found); err != nil {
+			return err
+		}
+		file.migrated = true
 	}
-	if err != nil {
+	if err := d.openSegments(file); err != nil {
 		return err
 	}
 	d.highWater = newHighWater(d.opts.FS, d.opts.Dir, file, d.opts.Failpoints)
 	d.highWater.noteMembers(d.members)
 	for _, g := range d.mu.groups {
 		d.highWater.note(g)
-	}
-	if !found {
-		return d.highWater.write()
 	}
 	return nil
 }
@@ -102,7 +94,6 @@ func (d *DB) openSegments(file highWaterFile) error {
 	if err != nil {
 		return err
 	}
-	d.migration.attempted()
 	// LS4: the last process may have ended between replacing the mark and syncing that.
 	if err := durable.SyncDir(d.opts.FS, d.opts.Dir); err != nil {
 		return fmt.Errorf("logstore: sync %s: %w", d.opts.Dir, err)
@@ -127,31 +118,6 @@ func (d *DB) loadSegments(file highWaterFile) (*segments.Recovered, error) {
 		return nil, err
 	}
 	return recovered, d.checkHighWater(file)
-}
-
-func (d *DB) openPebble(file highWaterFile, found bool) (err error) {
-	path := d.path(databaseName)
-	if err := dbformat.Check(d.opts.FS, path); err != nil {
-		return fmt.Errorf("logstore: %w", err)
-	}
-	if d.pebble, err = pebble.Open(path, d.pebbleOptions()); err != nil {
-		return fmt.Errorf("logstore: open %s: %w", path, err)
-	}
-	if err := d.initializePebble(); err != nil {
-		return err
-	}
-	if err := d.loadPebble(); err != nil {
-		return err
-	}
-	if stored := len(d.mu.groups) + int(d.members.weight()); !found && stored > 0 {
-		return corrupt(d.opts.Dir, &CorruptError{
-			Detail: fmt.Sprintf("%d groups are stored and the high-water mark is missing", len(d.mu.groups)),
-		})
-	}
-	if err := d.checkHighWater(file); err != nil {
-		return err
-	}
-	return d.removeUnfinishedMigration()
 }
 
 // checkHighWater is rule L3.

@@ -5,68 +5,60 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ringfort/ringfort/internal/dbformat"
 	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
-// Below cluster version 9 the logs are in Pebble, so that a node can go back to the last release.
-// This file translates between Pebble's keys and the changes of package segments.
+// This file reads the logs that earlier releases have left in Pebble. It changes none of their files.
 
-// initializePebble writes the format into a new database.
-func (d *DB) initializePebble() error {
-	_, closer, err := d.pebble.Get(formatKey)
-	if err == nil {
-		return closer.Close()
+// loadPebble loads the old database, and returns its contents. Without a high-water mark there may be
+// none, or one whose creation was interrupted. The contents are then those of a new database.
+func (d *DB) loadPebble(logger pebble.Logger, marked bool) (segments.Contents, error) {
+	c := segments.Contents{Records: make(map[string][]byte), Groups: make(map[uint64]segments.Span)}
+	err := d.openPebble(logger)
+	if err == nil && d.pebble != nil {
+		err = readContents(d.pebble, c)
 	}
-	if !errors.Is(err, pebble.ErrNotFound) {
-		return fmt.Errorf("logstore: read format: %w", err)
+	if pebble.IsCorruptionError(err) {
+		return c, corrupt(d.opts.Dir, &CorruptError{Detail: err.Error()})
 	}
-	if err := d.pebble.Set(formatKey, binary.BigEndian.AppendUint32(nil, storeFormat), pebble.Sync); err != nil {
-		return fmt.Errorf("logstore: write format: %w", err)
+	if err != nil {
+		return c, fmt.Errorf("logstore: read %s: %w", d.path(databaseName), err)
 	}
-	// The first WAL of a new database is made before the format is raised and
-	// cannot tell damage from its end. A flush goes on to the second.
-	if err := d.pebble.Flush(); err != nil {
-		return fmt.Errorf("logstore: flush new database: %w", err)
+	if marked && d.pebble == nil {
+		return c, corrupt(d.opts.Dir, &CorruptError{Detail: "the database that its high-water mark names is missing"})
 	}
-	if !d.alive() {
-		return d.unanswered() // Pebble told its logger only
+	if !marked && len(c.Records) == 0 {
+		c.Records[string(formatKey)] = binary.BigEndian.AppendUint32(nil, storeFormat)
 	}
-	return nil
+	return c, d.load(c)
 }
 
-func writePebble(db *pebble.DB, changes []segments.Change) (err error) {
-	size := 128
-	for _, c := range changes {
-		size += 2*entryKeyLen + len(c.Head) + len(c.Body)
+// openPebble leaves d.pebble nil if there is no database.
+func (d *DB) openPebble(logger pebble.Logger) (err error) {
+	fs, path := d.opts.FS, d.path(databaseName)
+	if _, err := fs.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return nil
 	}
-	b := db.NewBatchWithSize(size)
-	for _, c := range changes {
-		switch c.Kind {
-		case segments.PutEntry:
-			op := b.SetDeferred(entryKeyLen, len(c.Head)+len(c.Body))
-			putEntryKey(op.Key, c.Group, c.Index)
-			copy(op.Value, c.Head)
-			copy(op.Value[len(c.Head):], c.Body)
-			err = op.Finish()
-		case segments.DeleteEntries:
-			err = b.DeleteRange(entryKey(c.Group, c.Index), entryKey(c.Group, c.End), nil)
-		case segments.SetRecord:
-			err = b.Set(c.Head, c.Body, nil)
-		case segments.DeleteRecord:
-			err = b.Delete(c.Head, nil)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := db.Apply(b, pebble.NoSync); err != nil {
+	if err := dbformat.Check(fs, path); err != nil {
 		return err
 	}
-	return b.Close()
+	d.pebble, err = pebble.Open(path, &pebble.Options{
+		FS: fs, ReadOnly: true, Logger: logger, MaxOpenFiles: maxOpenTables,
+		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the read returns the error
+	})
+	if errors.Is(err, pebble.ErrDBDoesNotExist) {
+		return nil
+	}
+	return err
 }
+
+// maxOpenTables is small, because the old logs are read in order.
+const maxOpenTables = 64
 
 // readPebble returns the whole entry as the head of a change.
 func readPebble(db *pebble.DB, group, index uint64) (segments.Change, error) {
@@ -81,45 +73,30 @@ func readPebble(db *pebble.DB, group, index uint64) (segments.Change, error) {
 	return c, closer.Close()
 }
 
-func (d *DB) loadPebble() error {
-	c, err := pebbleContents(d.pebble)
+// readContents adds all records to c, and counts the entries of each log.
+func readContents(db *pebble.DB, c segments.Contents) error {
+	it, err := db.NewIter(nil)
 	if err != nil {
 		return err
 	}
-	// Pebble estimates only tables, but a database that opens has flushed its write-ahead log.
-	for group, span := range c.Groups {
-		if span.Bytes, err = d.pebble.EstimateDiskUsage(entryKey(group, span.First), entryKey(group, span.Last)); err != nil {
-			return fmt.Errorf("logstore: group %d: estimate size: %w", group, err)
+	for ok := it.First(); ok; ok = it.Next() {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return errors.Join(err, it.Close())
 		}
-		c.Groups[group] = span
-	}
-	return d.load(c)
-}
-
-// pebbleContents reads all records and the ends of each log, with a few seeks for each group. It
-// assumes that no entry is missing in between, and leaves out the sizes.
-func pebbleContents(db *pebble.DB) (segments.Contents, error) {
-	c := segments.Contents{Records: make(map[string][]byte), Groups: make(map[uint64]segments.Span)}
-	it, err := db.NewIter(nil)
-	if err != nil {
-		return c, fmt.Errorf("logstore: read records: %w", err)
-	}
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		if first, known := parseKey(it.Key()); known && first.kind == kindEntry {
-			if !it.SeekLT(groupEnd(first.group)) {
-				break
-			}
-			if last, known := parseKey(it.Key()); known && last.kind == kindEntry {
-				c.Groups[first.group] = segments.Span{First: first.index, Last: last.index, Entries: last.index - first.index + 1}
-				continue
-			}
+		key, known := parseKey(it.Key())
+		if !known || key.kind != kindEntry {
+			c.Records[string(it.Key())] = bytes.Clone(value)
+			continue
 		}
-		var value []byte
-		value, err = it.ValueAndErr()
-		c.Records[string(it.Key())] = bytes.Clone(value)
+		span := c.Groups[key.group]
+		if span.Entries == 0 {
+			span.First = key.index
+		}
+		span.Last = key.index
+		span.Entries++
+		span.Bytes += uint64(len(value))
+		c.Groups[key.group] = span
 	}
-	if err = errors.Join(err, it.Close()); err != nil {
-		return c, fmt.Errorf("logstore: read records: %w", err)
-	}
-	return c, nil
+	return it.Close()
 }

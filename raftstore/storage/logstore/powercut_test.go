@@ -16,7 +16,6 @@ import (
 
 	"github.com/ringfort/ringfort/internal/durable"
 	"github.com/ringfort/ringfort/internal/testing/testtier"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 var powerCutSeed = flag.Uint64("powercut.seed", 1, "the first seed of the power cuts")
@@ -24,7 +23,7 @@ var powerCutSeed = flag.Uint64("powercut.seed", 1, "the first seed of the power 
 const segmentsDir = testDir + "/" + segmentsName
 
 // TestLS4_PowerCutsLoseNothingThatWasAcknowledged cuts the power before writes, syncs, renames and
-// deletions of a database with tiny segments. Each seed begins in Pebble, migrates while it writes,
+// deletions of a database with tiny segments. Each seed begins with the conversion of an old log,
 // and continues on one of the disks that a cut has left, so that starts are interrupted too.
 func TestLS4_PowerCutsLoseNothingThatWasAcknowledged(t *testing.T) {
 	wanted := testtier.Pick(t, 600, 1500, 10_000)
@@ -32,7 +31,7 @@ func TestLS4_PowerCutsLoseNothingThatWasAcknowledged(t *testing.T) {
 	for seed := *powerCutSeed; cuts < wanted && !t.Failed(); seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
-			from := powerCut{fs: vfs.NewCrashableMem()}
+			from := oldRandomLogs(t, rng)
 			for range 3 {
 				taken := runWithCuts(t, rng, from)
 				for _, cut := range taken {
@@ -49,7 +48,7 @@ func TestLS4_PowerCutsLoseNothingThatWasAcknowledged(t *testing.T) {
 		})
 	}
 	t.Logf("%d power cuts: %v", cuts, steps)
-	for _, step := range []string{"append", "sync", "checkpoint", "reuse", "naming", "deletion", "start", "migration", "mark"} {
+	for _, step := range []string{"append", "sync", "checkpoint", "reuse", "naming", "deletion", "start", "conversion", "mark"} {
 		if steps[step] == 0 && !t.Failed() {
 			t.Errorf("no cut came before a step of the kind %q", step)
 		}
@@ -79,7 +78,7 @@ func openRecovered(t *testing.T, fs vfs.FS) *DB {
 	t.Helper()
 	o := options(t, fs)
 	o.SegmentBytes, o.LogCacheBytes = 6<<10, -1
-	return openAsItIs(t, o)
+	return mustOpen(t, o)
 }
 
 // cutter takes power cuts of a running database.
@@ -106,11 +105,7 @@ func runWithCuts(t *testing.T, rng *rand.Rand, from powerCut) []powerCut {
 			c.allowed[group] = []model{state}
 		}
 	})
-	upgradeAt := rng.IntN(40)
-	for i := range 80 {
-		if i == upgradeAt {
-			must(t, d.RaiseLevel(shardmap.NewestLevel))
-		}
+	for range 80 {
 		group := rng.IntN(len(states))
 		next, call, synced := states[group].apply(randomStep(rng))
 		c.change(func() { c.allowed[group] = append(slices.Clip(c.allowed[group]), next) })
@@ -123,6 +118,25 @@ func runWithCuts(t *testing.T, rng *rand.Rand, from powerCut) []powerCut {
 	mustClose(t, d)
 	c.take("stop")
 	return c.cuts
+}
+
+// oldRandomLogs returns the disk of an earlier release after some random calls.
+func oldRandomLogs(t *testing.T, rng *rand.Rand) powerCut {
+	old := powerCut{fs: vfs.NewCrashableMem()}
+	d := openRecovered(t, old.fs)
+	states, err := old.check(d)
+	must(t, err)
+	for range rng.IntN(40) {
+		group := rng.IntN(len(states))
+		next, call, _ := states[group].apply(randomStep(rng))
+		must(t, call(d.Group(uint64(group))))
+		states[group] = next
+	}
+	for group, state := range states {
+		old.allowed[group] = []model{state}
+	}
+	old.fs = asOldRelease(t, d, false)
+	return old
 }
 
 func randomStep(rng *rand.Rand) step {
@@ -162,11 +176,11 @@ func (c *cutter) classify(op errorfs.Op) (step string, oneIn int) {
 	unnamed := exists(segmentsDir + "/next.log")
 	switch {
 	case exists(segmentsDir) && exists(testDir+"/"+databaseName):
-		return "migration", 6
+		return "conversion", 6
 	case strings.Contains(op.Path, highWaterName):
 		return "mark", 30
 	case !strings.HasPrefix(op.Path, segmentsDir):
-		return "Pebble", 60
+		return "other", 60
 	case !c.started:
 		return "start", 3
 	case op.Kind == errorfs.OpRename && !unnamed:
@@ -187,7 +201,7 @@ func (c *cutter) take(step string) {
 	synced := crashed(c.fs)
 	written := c.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: c.rng})
 	left := c.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * c.rng.IntN(3), RNG: c.rng})
-	names, _ := left.List(segmentsDir) // it does not exist before the migration
+	names, _ := left.List(segmentsDir) // it does not exist before the conversion
 	for _, name := range names {
 		path := segmentsDir + "/" + name
 		_, notSynced := synced.Stat(path)

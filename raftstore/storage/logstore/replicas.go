@@ -253,7 +253,6 @@ func (o *retireOp) publish() {
 		d.mu.Lock()
 		delete(d.mu.groups, o.log.id)
 		d.mu.Unlock()
-		d.retiredLogs[o.log.id] = true
 		d.wakeSweeper()
 	}
 }

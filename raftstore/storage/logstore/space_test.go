@@ -53,12 +53,12 @@ func TestAMarkMayLagOnAFullDisk(t *testing.T) {
 	})
 }
 
-// The few entries of a quiet shard share every table with the truncated ones of a busy shard.
-func TestP11_ShrinkFreesTablesThatAreMostlyTruncated(t *testing.T) {
+// The few entries of a quiet shard share every segment with the truncated ones of a busy shard.
+func TestP11_ShrinkFreesSegmentsThatAreMostlyTruncated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options(t, vfs.NewCrashableMem())
-		o.MemTableBytes = 2 << 20
-		d := openAsItIs(t, o)
+		o.SegmentBytes = 2 << 20
+		d := mustOpen(t, o)
 		defer mustClose(t, d)
 		busy, quiet := createLog(t, d, 7), createLog(t, d, 8)
 		for range 6 {
@@ -73,8 +73,8 @@ func TestP11_ShrinkFreesTablesThatAreMostlyTruncated(t *testing.T) {
 		must(t, busy.Truncate(last(t, busy)))
 		d.Shrink(true)
 		time.Sleep(time.Minute)
-		if m, _ := d.Metrics(); m.Table.Local.LiveSize > 2<<20 {
-			t.Errorf("the tables still take %d bytes", m.Table.Local.LiveSize)
+		if m, _ := d.Metrics(); m.DiskSpaceUsage() > 2<<20 {
+			t.Errorf("the segments still take %d bytes", m.DiskSpaceUsage())
 		}
 	})
 }
@@ -92,13 +92,11 @@ type unwillingFile struct {
 
 func (u unwilling) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := u.FS.Create(name, category)
-	if err != nil || !isLog(name) {
+	if err != nil || !strings.HasSuffix(name, ".log") {
 		return f, err
 	}
 	return unwillingFile{f, u.asked}, nil
 }
-
-func (f unwillingFile) Fd() uintptr { return 3 } // Pebble reserves only for what has one
 
 func (f unwillingFile) Preallocate(int64, int64) error {
 	f.asked.Add(1)

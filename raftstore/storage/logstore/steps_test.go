@@ -77,14 +77,9 @@ func changes() []change {
 	truncate := func(upTo uint64) func(*DB) error {
 		return func(d *DB) error { return d.Group(7).Truncate(upTo) }
 	}
-	flush := func(d *DB) error {
-		if d.pebble == nil {
-			return d.segments.Sync()
-		}
-		return d.pebble.Flush()
-	}
+	flush := func(d *DB) error { return d.segments.Sync() }
 	synced := func(d *DB) error { return d.Group(8).SetUint64([]byte(keyCurrentTerm), 6) }
-	sweep := func(d *DB) error { return reclaim(d, d.pebble == nil) }
+	sweep := func(d *DB) error { return reclaim(d, true) }
 	return []change{
 		{"mark", nothing, mark(50), false, false},
 		{"drop", mark(50), drop, false, true},
@@ -128,13 +123,13 @@ func TestL2_L3_CrashAtEveryStep(t *testing.T) {
 	for _, c := range changes() {
 		for _, marks := range []string{"fresh", "stale"} {
 			t.Run(c.name+"/"+marks+" marks", func(t *testing.T) {
-				eachStore(t, func(t *testing.T, open opener) { crashAtEveryStep(t, open, c, marks == "fresh") })
+				crashAtEveryStep(t, c, marks == "fresh")
 			})
 		}
 	}
 }
 
-func crashAtEveryStep(t *testing.T, open opener, c change, fresh bool) {
+func crashAtEveryStep(t *testing.T, c change, fresh bool) {
 	fs := vfs.NewCrashableMem()
 	var mu sync.Mutex
 	armed, seed := false, uint64(0)
@@ -159,7 +154,7 @@ func crashAtEveryStep(t *testing.T, open opener, c change, fresh bool) {
 		return nil
 	}))
 	o := options(t, disk)
-	d := open(t, o)
+	d := mustOpen(t, o)
 	g := createLog(t, d, 7)
 	must(t, g.StoreLogs(entries(11, 5, 5)))
 	setTerm(t, g, 6)

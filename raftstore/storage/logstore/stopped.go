@@ -2,7 +2,6 @@ package logstore
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,7 +25,7 @@ func OpenStopped(fs vfs.FS, dir string, logger pebble.Logger) (*Stopped, error) 
 
 func (s *Stopped) load(logger pebble.Logger) error {
 	d := s.db
-	marks, _, err := readHighWater(d.opts.FS, d.opts.Dir)
+	marks, found, err := readHighWater(d.opts.FS, d.opts.Dir)
 	if err != nil {
 		return err
 	}
@@ -34,15 +33,11 @@ func (s *Stopped) load(logger pebble.Logger) error {
 		_, err := d.loadSegments(marks)
 		return err
 	}
-	d.pebble, err = pebble.Open(d.path(databaseName), &pebble.Options{
-		FS: d.opts.FS, ReadOnly: true, Logger: logger,
-		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the read returns the error
-	})
-	if err != nil {
-		return fmt.Errorf("logstore: open %s: %w", d.path(databaseName), err)
-	}
-	if err := d.loadPebble(); err != nil {
+	if _, err := d.loadPebble(logger, found); err != nil {
 		return err
+	}
+	if d.pebble == nil {
+		return corrupt(d.opts.Dir, &CorruptError{Detail: "its high-water mark is missing"})
 	}
 	return d.checkHighWater(marks)
 }

@@ -293,7 +293,7 @@ func (w *writer) store(b *batch) bool {
 	if !b.early {
 		w.beforeSync(b)
 	}
-	if err := d.write(b.changes); err != nil {
+	if err := d.segments.Write(b.changes); err != nil {
 		d.fail(fmt.Errorf("logstore: commit: %w", err))
 		return false
 	}
@@ -302,7 +302,7 @@ func (w *writer) store(b *batch) bool {
 		w.beforeSync(b)
 	}
 	if b.sync {
-		if err := d.sync(); err != nil {
+		if err := d.segments.Sync(); err != nil {
 			d.fail(fmt.Errorf("logstore: commit: %w", err))
 			return false
 		}
@@ -311,8 +311,7 @@ func (w *writer) store(b *batch) bool {
 		d.syncTimes.Observe(took, 1)
 		d.syncBefore.Store(d.lastSync.Swap(int64(took)))
 	}
-	// Pebble reports a failed sync to its logger and then returns nil.
-	return d.alive()
+	return d.alive() // another goroutine may have failed meanwhile
 }
 
 func (w *writer) beforeSync(b *batch) {

@@ -79,11 +79,11 @@ func TestSyncTimesAreCounted(t *testing.T) {
 		o.BeforeSync = func() { time.Sleep(3 * time.Millisecond) }
 		d := mustOpen(t, o)
 		defer mustClose(t, d)
-		g := createLog(t, d, 7) // after the sync of the cluster version
+		g := createLog(t, d, 7)
 		must(t, g.StoreLogs(entries(11, 1, 5)))
 		must(t, g.DeleteRange(10, 10)) // not synced
 		s := d.Stats()
-		if s.SyncTimes.Count != s.Syncs || s.Syncs != 3 || s.SyncTimes.Sum != 9*time.Millisecond {
+		if s.SyncTimes.Count != s.Syncs || s.Syncs != 2 || s.SyncTimes.Sum != 6*time.Millisecond {
 			t.Errorf("%d syncs, times %+v", s.Syncs, s.SyncTimes)
 		}
 		time.Sleep(2*probeInterval + probeInterval/2)

@@ -53,16 +53,29 @@ func Recover(o Options) (*Recovered, error) {
 	return r, nil
 }
 
-func (r *Recovered) load() error {
-	names, err := r.opts.FS.List(r.opts.Dir)
+// Exist reports whether a directory has any segment. A log whose creation was interrupted may have none.
+func Exist(o Options) (bool, error) {
+	numbers, err := list(o)
+	return len(numbers) > 0, err
+}
+
+func list(o Options) (numbers []uint64, err error) {
+	names, err := o.FS.List(o.Dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+		return nil, err
 	}
-	var numbers []uint64
 	for _, name := range names {
 		if number, ok := parseName(name); ok {
 			numbers = append(numbers, number)
 		}
+	}
+	return numbers, nil
+}
+
+func (r *Recovered) load() error {
+	numbers, err := list(r.opts)
+	if err != nil {
+		return err
 	}
 	if len(numbers) == 0 {
 		return damaged(r.opts.Dir, "all segments are missing")

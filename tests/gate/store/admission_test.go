@@ -8,17 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/testing/hang"
-	"github.com/ringfort/ringfort/internal/testing/quotafs"
 	"github.com/ringfort/ringfort/raftstore"
 	"github.com/ringfort/ringfort/raftstore/group"
 	"github.com/ringfort/ringfort/raftstore/group/admission"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
-	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/shardmap"
@@ -271,46 +267,6 @@ func TestPutsAreRefusedBeforeAStall(t *testing.T) {
 	})
 }
 
-// A log that stalls holds up heartbeats, so overload would bring elections. Only Pebble stalls.
-func TestPutsAreRefusedBeforeTheLogStalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, fs := storetest.NewCluster(t, 1), new(storetest.HangingFS)
-		c.OnDisk(func(n *storetest.Node) vfs.FS {
-			replaceLogWithPebble(t, n)
-			n.MidUpgrade = true
-			var err error
-			if fs.FS, err = quotafs.New(n.FS, "data", storetest.SmallDisk); err != nil { // for small memtables
-				t.Fatal(err)
-			}
-			return fs
-		})
-		defer fs.LogTables.End()
-		c.Create(storetest.Record(2, storetest.WholeRing, 1))
-		g, value := c.Leader(2), strings.Repeat("x", 256<<10)
-		write := func(memTables int) (err error) {
-			for i := 0; i < memTables*storage.SmallestMemTable/len(value) && err == nil; i++ {
-				_, err = storetest.Put(g, "k", value)
-				time.Sleep(raftstore.TickEvery)
-			}
-			return err
-		}
-		if err := write(2); err != nil {
-			t.Fatal(err)
-		}
-		fs.LogTables.Begin()
-		err := write(2)
-		if log, _ := storetest.StoreOf(g).DatabaseEvents(); kverr.KindOf(err) != kverr.Overloaded || log.Stalls != 0 {
-			t.Fatalf("after %d stalls: %v", log.Stalls, err)
-		}
-		if err := <-storetest.Del(g, "k"); err != nil {
-			t.Errorf("a delete: %v", err)
-		}
-		fs.LogTables.End()
-		time.Sleep(admission.StallRetry)
-		storetest.MustPut(t, g, "k", "v")
-	})
-}
-
 // Memtables have room of their own, and leave cached blocks theirs.
 func TestMemtablesLeaveTheBlocksTheirCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -349,23 +305,19 @@ func TestAStallRefusesWritesOfAllKinds(t *testing.T) {
 		system := storetest.Record(shardmap.SystemShard, shardmap.Arc{From: shardmap.SystemSlot, To: shardmap.SlotEnd}, 1)
 		c.Create(system, storetest.Record(2, storetest.WholeRing, 1))
 		g, sys := c.Leader(2), c.Leader(shardmap.SystemShard)
-		for name, events := range map[string]interface {
-			StallBegin()
-			StallEnd() time.Duration
-		}{"log": storetest.StoreOf(g).TestHooks().LogEvents(), "state": storetest.StoreOf(g).TestHooks().StateEvents()} {
-			storetest.MustPut(t, g, "a", "1")
-			events.StallBegin()
-			if err := <-storetest.Propose(g, "a", "2"); kverr.KindOf(err) != kverr.Overloaded {
-				t.Errorf("%s: a put: %v", name, err)
-			}
-			if err := <-storetest.Del(g, "a"); kverr.KindOf(err) != kverr.Overloaded {
-				t.Errorf("%s: a delete: %v", name, err)
-			}
-			storetest.MustGet(t, g, "a", "1")
-			storetest.MustPut(t, sys, "s", "1")
-			events.StallEnd()
-			storetest.MustPut(t, g, "a", "2")
+		events := storetest.StoreOf(g).TestHooks().StateEvents()
+		storetest.MustPut(t, g, "a", "1")
+		events.StallBegin()
+		if err := <-storetest.Propose(g, "a", "2"); kverr.KindOf(err) != kverr.Overloaded {
+			t.Errorf("a put: %v", err)
 		}
+		if err := <-storetest.Del(g, "a"); kverr.KindOf(err) != kverr.Overloaded {
+			t.Errorf("a delete: %v", err)
+		}
+		storetest.MustGet(t, g, "a", "1")
+		storetest.MustPut(t, sys, "s", "1")
+		events.StallEnd()
+		storetest.MustPut(t, g, "a", "2")
 	})
 }
 

@@ -25,7 +25,6 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/replica"
 	"github.com/ringfort/ringfort/raftstore/storage"
-	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/storetest"
 	"github.com/ringfort/ringfort/raftstore/transport"
@@ -145,17 +144,17 @@ func TestBootQuarantinesNoReplicaForANewerFormat(t *testing.T) {
 	})
 }
 
-// replaceLogWithPebble gives a stopped node the empty log of a node that has not finished an upgrade.
-func replaceLogWithPebble(t *testing.T, n *storetest.Node) {
+// replaceLogWithPebble gives a stopped node an empty log of an earlier release, with a store format.
+func replaceLogWithPebble(t *testing.T, n *storetest.Node, format byte) {
 	t.Helper()
 	if err := n.FS.RemoveAll("data/log"); err != nil {
 		t.Fatal(err)
 	}
-	log, err := logstore.Open(logstore.Options{FS: n.FS, Dir: "data/log", Fatal: func(err error) { t.Error(err) }})
+	db, err := pebble.Open("data/log/db", &pebble.Options{FS: n.FS, FormatMajorVersion: pebble.FormatNewest})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := log.Close(); err != nil {
+	if err := errors.Join(db.Set([]byte{0}, []byte{0, 0, 0, format}, pebble.Sync), db.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -168,20 +167,7 @@ func TestBootRefusesTheDirectoryOfAnEarlierBuild(t *testing.T) {
 		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
 		n := c.Nodes[storetest.NodeID(2)]
 		n.Crash()
-		replaceLogWithPebble(t, n)
-		db, err := pebble.Open("data/log/db", &pebble.Options{FS: n.FS, FormatMajorVersion: pebble.FormatNewest})
-		if err != nil {
-			t.Fatal(err)
-		}
-		// The last build whose entries and request tables were of format 2.
-		formatKey, earlier := []byte{0}, []byte{0, 0, 0, 2}
-		ours, closer, err := db.Get(formatKey)
-		if err != nil || len(ours) != len(earlier) {
-			t.Fatalf("format %x: %v", ours, err)
-		}
-		if err := errors.Join(closer.Close(), db.Set(formatKey, earlier, pebble.Sync), db.Close()); err != nil {
-			t.Fatal(err)
-		}
+		replaceLogWithPebble(t, n, 2) // the last build whose entries and request tables were of format 2
 		if err := opensOn(n, n.FS); kverr.KindOf(err) != kverr.Format {
 			t.Errorf("it started, or says: %v", err)
 		}
@@ -284,7 +270,7 @@ func TestDatabasesOfANewerBuildAreRefused(t *testing.T) {
 			n := c.Nodes[storetest.NodeID(1)]
 			n.Stop()
 			if db == "log/db" {
-				replaceLogWithPebble(t, n)
+				replaceLogWithPebble(t, n, 3)
 			}
 			m, _, err := atomicfs.LocateMarker(n.FS, path.Join("data", db), "format-version")
 			if err != nil {
