@@ -72,7 +72,7 @@ func (s *Store) boot(histories keeper.Saved) error {
 	if err := s.endAllTakenIn(stored.Records); err != nil {
 		return err
 	}
-	if err := s.awaitSplits(start, known); err != nil {
+	if err := s.awaitSplits(start, known, quarantined); err != nil {
 		return err
 	}
 	if err := s.quarantineLogs(known, quarantined, stored.Damage); err != nil {

@@ -67,8 +67,8 @@ func (s *Store) keepSplitOffs(ctx context.Context, of shardmap.ShardID) error {
 }
 
 // awaitSplits finds the logs without a record whose shards come back with the log of the one that
-// was split, which is sound, or comes back itself.
-func (s *Store) awaitSplits(sound []resident, known map[uint64]bool) error {
+// was split, which is sound, or comes back itself. It adds those whose own log is damaged to quarantined.
+func (s *Store) awaitSplits(sound []resident, known map[uint64]bool, quarantined map[logstore.Member]string) error {
 	type source struct {
 		shard   shardmap.ShardID
 		applied uint64 // what it does not apply again
@@ -88,10 +88,23 @@ func (s *Store) awaitSplits(sound []resident, known map[uint64]bool) error {
 			if _, found := s.splitOffs[child]; found || known[group] || info.Replica == 0 || info.Quarantined != "" || info.Boundary <= of.applied {
 				continue
 			}
-			if from, made := s.engine.MadeBy(of.shard, child, info); made {
-				s.splitOffs[child] = splitOff{of: of.shard, index: info.Boundary, from: from}
-				sources = append(sources, source{child, info.Boundary})
+			from, made := s.engine.MadeBy(of.shard, child, info)
+			if !made {
+				continue
 			}
+			_, damage, err := s.engine.CheckLog(child, info.Boundary)
+			if err != nil {
+				return fmt.Errorf("raftstore: shard %d: %w", child, err)
+			}
+			if damage != nil {
+				quarantined[logstore.Member{Group: group, Replica: info.Replica}] = damage.Error()
+				if err := s.quarantineReplica(Quarantined{Shard: child, Replica: shardmap.ReplicaID(info.Replica), Reason: damage.Error()}); err != nil {
+					return err
+				}
+				continue
+			}
+			s.splitOffs[child] = splitOff{of: of.shard, index: info.Boundary, from: from}
+			sources = append(sources, source{child, info.Boundary})
 		}
 	}
 	return nil

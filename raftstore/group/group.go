@@ -33,6 +33,7 @@ type Group struct {
 	env     *Env
 	engine  *storage.Engine
 	log     *logstore.Group
+	guard   *logGuard
 
 	applied *applied.Replica
 	role    *role.Role
@@ -63,6 +64,7 @@ type Group struct {
 	elected      chan struct{} // capacity 1: a leadership began
 	releasing    chan struct{} // capacity 1: held from the release of leases until a split or freeze is proposed
 	changing     atomic.Bool   // a change of members is under way, or waits for a learner
+	restarting   atomic.Bool   // DropDamage has asked for a restart
 	changeAsked  atomic.Bool   // raft has been asked for it
 
 	// These are fixed when the replica opens.

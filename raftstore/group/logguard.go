@@ -69,18 +69,24 @@ func (l *logGuard) checkDelete(from, committed uint64) error {
 	return l.quarantine(&divergence.Error{Index: from, Conflict: "is committed here, but the leader replaces it"})
 }
 
-// quarantine stops the replica in the background, because stopping waits for the caller.
+// quarantine stops a replica that has diverged, and returns the reason.
 func (l *logGuard) quarantine(evidence error) error {
-	g, reason := l.group, fmt.Errorf("%s%w", DivergedPrefix, evidence)
+	reason := fmt.Errorf("%s%w", DivergedPrefix, evidence)
+	l.stop(reason)
+	return reason
+}
+
+// stop quarantines the replica in the background, because stopping waits for the caller.
+func (l *logGuard) stop(reason error) {
+	g := l.group
 	if l.stopping.CompareAndSwap(false, true) {
 		g.env.Host.Go(func() {
 			defer l.stopping.Store(false) // a group that was still starting is caught by the leader's retry
 			g.env.Host.Quarantine(g, reason)
 			// Its log is never replayed, so a crash would lose what is applied but not flushed.
 			if err := g.engine.Flush(); err != nil && !g.engine.IsStopping() {
-				g.env.Logger.Warn("could not flush the data of a diverged replica", "shard", g.shard, "err", err)
+				g.env.Logger.Warn("could not flush the data of a quarantined replica", "shard", g.shard, "err", err)
 			}
 		})
 	}
-	return reason
 }

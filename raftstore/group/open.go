@@ -98,7 +98,8 @@ func assemble(env *Env, o *Options, machine *state.Machine) (*Group, *raftLog) {
 		Shard: g.shard, Progress: g.progress, StepDown: g.resign,
 		SetSendMode: func(mode transport.SendMode) { g.role.Transport().SetSendMode(mode) },
 	})
-	log := &raftLog{Group: g.log, guard: &logGuard{group: g}, nonce: env.Nonce}
+	g.guard = &logGuard{group: g}
+	log := &raftLog{Group: g.log, guard: g.guard, nonce: env.Nonce}
 	g.batches = applybatch.New(applybatch.Env{
 		Log: g.log, Released: log.released, Now: env.Clock.Mono, Closing: g.closing, PauseAgain: env.BatchDespiteReaders,
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/history/changes"
 	"github.com/ringfort/ringfort/raftstore/snapshot"
 	"github.com/ringfort/ringfort/raftstore/state"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/raftstore/transport"
 	"github.com/ringfort/ringfort/shardmap"
@@ -171,7 +172,11 @@ func (g *Group) AdmitsSnapshot(replica shardmap.ReplicaID, index, term uint64) e
 	has := g.applied.Current().Index
 	if index > has {
 		var entry raft.Log
-		if err := g.log.GetLog(index, &entry); err != nil || entry.Term != term {
+		err := g.log.GetLog(index, &entry)
+		if logstore.IsDamagedEntry(err) { // it may be the snapshot's
+			return err
+		}
+		if err != nil || entry.Term != term {
 			return nil
 		}
 		has = index

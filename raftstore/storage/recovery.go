@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -43,7 +44,41 @@ func (e *Engine) RecoverReplica(rec shardmap.Record) (begins Position, damage, e
 	if created {
 		begins = Position{applied.Index, applied.Term}
 	}
-	return begins, damage, nil
+	if created || damage != nil {
+		return begins, damage, nil
+	}
+	damage, err = e.recoverLog(rec, applied)
+	return Position{}, damage, err
+}
+
+// recoverLog drops the damaged entries that are applied. Any other is a reason for quarantine (LS5).
+func (e *Engine) recoverLog(rec shardmap.Record, applied state.AppliedState) (damage, err error) {
+	// After a restart in place, Raft replays from the durable index, which may be lower.
+	durable, _, err := e.DurableApplied(rec.Shard, rec.Arc.From)
+	if err != nil {
+		return nil, fmt.Errorf("read its durable index: %w", err)
+	}
+	index, damage, err := e.CheckLog(rec.Shard, durable.Index)
+	if damage == nil || index > applied.Index {
+		return damage, err
+	}
+	if durable.Index < applied.Index {
+		if err := e.Flush(); err != nil {
+			return nil, err
+		}
+	}
+	return nil, e.log.Group(uint64(rec.Shard)).DropThrough(applied.Index, applied.Term)
+}
+
+// CheckLog reads a shard's log after an index, and returns the last entry of the whole log that is
+// known to be damaged.
+func (e *Engine) CheckLog(shard shardmap.ShardID, after uint64) (index uint64, damage, err error) {
+	log := e.log.Group(uint64(shard))
+	if err := log.Check(after+1, math.MaxUint64, func(int) error { return nil }); err != nil {
+		return 0, nil, fmt.Errorf("read its log: %w", err)
+	}
+	index, damage = log.Damage()
+	return index, damage, nil
 }
 
 // damageOrError tells what is damaged or missing from what only could not be read: a

@@ -193,6 +193,12 @@ var storage = []Mutant{
 		Suite: []string{"segments"},
 	},
 	{
+		Name:  "damaged-vote-guessed",
+		Bug:   "A vote is rebuilt from its checksum, which can mistake wider damage for one flipped bit (SG8).",
+		Edits: []Edit{{File: "raftstore/storage/segments/flipped.go", Old: "!ok || isHit && c.Kind != PutEntry {", New: "!ok {"}},
+		Suite: []string{"segments"},
+	},
+	{
 		Name:  "segment-freed-too-early",
 		Bug:   "A segment is deleted before the truncation that emptied it is durable, so that a power cut leaves a log without its entries (SG5).",
 		Edits: []Edit{{File: "raftstore/storage/segments/clean.go", Old: "if len(empty) > 0 {", New: "if len(empty) < 0 {"}},

@@ -106,7 +106,7 @@ func (d *DB) cleanSegments() error {
 		case diskspace.OutOfResources(err): // if a write has failed, so does the next of the writer (SG7)
 			d.opts.Logger.Warn("could not free the space of truncated log entries yet", "err", err)
 		default:
-			return fmt.Errorf("logstore: free the space of truncated entries: %w", d.explain(err))
+			return fmt.Errorf("logstore: free the space of truncated entries: %w", err)
 		}
 	}
 }

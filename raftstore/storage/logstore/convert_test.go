@@ -236,29 +236,13 @@ func TestL3_TheLossOfTheNewestSegmentIsCorruption(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	d := mustOpen(t, options(t, fs))
 	fill(t, createLog(t, d, 7))
+	must(t, d.highWater.write())
+	fs = crashed(fs) // after a stop, the newest segment has only a checkpoint
 	mustClose(t, d)
 	must(t, errors.Join(fs.Remove(newestWAL(t, fs)), durable.SyncDir(fs, segmentsDir)))
 	if _, err := Open(options(t, fs)); !isCorrupt(err) {
 		t.Errorf("the database opens with the error %v", err)
 	}
-}
-
-func TestADamagedEntryStopsTheDatabaseWithAdvice(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewMem()
-		o, _ := deadly(t, fs)
-		d := mustOpen(t, o)
-		fill(t, createLog(t, d, 7))
-		f, err := fs.OpenReadWrite(segmentsDir+"/00000002.log", vfs.WriteCategoryUnspecified)
-		must(t, err)
-		_, err = f.WriteAt([]byte("damage"), 5000)
-		must(t, errors.Join(err, f.Close()))
-		go func() { must(t, d.Group(7).GetLog(11, new(raft.Log))) }()
-		<-d.Failed()
-		if err := d.Close(); !isCorrupt(err) || !strings.Contains(err.Error(), "00000002.log is damaged") {
-			t.Errorf("the database failed with %v", err)
-		}
-	})
 }
 
 func TestAStoppedNodesSegmentsAreReadWithoutAWrite(t *testing.T) {

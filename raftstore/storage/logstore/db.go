@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/ringfort/ringfort/internal/histogram"
+	"github.com/ringfort/ringfort/raftstore/storage/diskspace"
 	"github.com/ringfort/ringfort/raftstore/storage/segments"
 )
 
@@ -209,8 +211,8 @@ func (d *DB) Close() error {
 	d.users.Wait()
 	close(d.stop)
 	d.workers.Wait()
-	if d.alive() {
-		d.writeHighWater()
+	if d.alive() && d.writeHighWater() {
+		d.endSegment()
 	}
 	err := d.closeStores()
 	if !d.alive() {
@@ -219,6 +221,17 @@ func (d *DB) Close() error {
 	d.closeErr = err
 	close(d.closed)
 	return err
+}
+
+// endSegment spares the next start the frames of this run, in which damage is harder to attribute to
+// an entry than in a sealed segment (SG8). A disk without room goes without.
+func (d *DB) endSegment() {
+	if !d.opts.Room(0) {
+		return
+	}
+	if err := d.segments.EndSegment(); err != nil && !diskspace.OutOfResources(err) {
+		d.fail(fmt.Errorf("logstore: end the last segment: %w", err))
+	}
 }
 
 // Stats are totals since Open, but for LogBytes, which is what is there now.

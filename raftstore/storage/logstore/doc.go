@@ -39,6 +39,9 @@
 //     index, term and vote, and a replica whose log comes back shorter must not vote.
 //   - LS4: the high-water mark says whether Pebble or the segments have the logs. It changes only when
 //     the segments have everything durably, and Pebble's files are unchanged until then.
+//   - LS5: a damaged entry stays in its log, which never becomes shorter by it, and harms no other group.
+//     The owner drops the log's beginning past it if it is applied durably, and otherwise quarantines
+//     the replica. Damage to anything but an entry is the end of the database.
 //   - L5 (see package truncation): the log's beginning is truncated only up to what pins allow, and not
 //     while an ingest is marked. PinnedBytes says what that costs; whoever pins bounds it.
 //   - S3: a vote is one record, written in one synced batch (https://github.com/hashicorp/raft/issues/661).
@@ -91,7 +94,7 @@
 //
 // # Fatal errors
 //
-// After an I/O error, damage or a broken invariant the database is dead:
+// After an I/O error or a broken invariant the database is dead:
 // Options.Fatal was called and nothing is acknowledged any more. A call from
 // raft that cannot be answered, because the database is dead or closed, does not
 // return: an error would make raft panic (CurrentTerm, GetLog) or believe that

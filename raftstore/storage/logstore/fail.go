@@ -77,8 +77,9 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("group %d: %s", e.Group, what)
 }
 
-const corruptAdvice = "do not start the node with this data: wipe the data directory and join the cluster as a new node, " +
-	"but keep a copy until kvctl cluster status is healthy, or if it has replicas in store/set-aside"
+const corruptAdvice = "do not start the node with this data: if all shards have leaders, wipe the data directory and join the cluster " +
+	"as a new node, but keep a copy until kvctl cluster status is healthy, or if it has replicas in store/set-aside; " +
+	"otherwise keep it, and save its keys with kvnode dump"
 
 func corrupt(dir string, e *CorruptError) error {
 	err := kverr.New(kverr.Internal, "logstore: log database in %s is corrupt: %w; %s", dir, e, corruptAdvice)

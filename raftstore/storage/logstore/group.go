@@ -40,6 +40,7 @@ type Group struct {
 	onSynced     func(last uint64) // writer only: of that append
 
 	pins   []*pin // few
+	damage damage
 	wanted uint64 // how far the last truncation would have gone without them
 
 	batch     uint64 // writer only: the last batch this group was in
@@ -57,7 +58,7 @@ type logState struct {
 	boundaryTerm   uint64
 	boundaryStored bool // the entry at the boundary is stored
 	last           uint64
-	lastTerm       uint64
+	lastTerm       uint64 // 0 if the last entry is damaged
 	term           uint64
 	vote           vote
 	commitIndex    uint64 // see Committed
@@ -127,7 +128,8 @@ func (g *Group) retiredRefusal() error { return refusal{g.checkRetired(g.state)}
 // GetLog reads one entry into out, or answers raft.ErrLogNotFound itself. Data
 // and Extensions are shared and must not be changed. At a boundary of a new log or
 // an ingest there is no entry; it answers one of type LogBoundary with the
-// boundary's term, for raft's comparison with the previous entry.
+// boundary's term, for raft's comparison with the previous entry. For a damaged
+// entry it returns an error that raft must not be given: see [IsDamagedEntry].
 func (g *Group) GetLog(index uint64, out *raft.Log) error {
 	for s := g.readState(); ; {
 		if err := g.checkRetired(s); err != nil {
@@ -151,14 +153,16 @@ func (g *Group) GetLog(index uint64, out *raft.Log) error {
 		if err == errUnanswered {
 			return g.db.answer(err)
 		}
+		if IsDamagedEntry(err) {
+			return err
+		}
 		before := s
 		if s = g.readState(); errors.Is(err, segments.ErrNotFound) && s.truncations != before.truncations {
 			continue // it was truncated meanwhile, and may have been written again
 		}
 		// Raft panics on any other error than ErrLogNotFound, or takes it for a
 		// missing entry and carries on with a log it cannot read.
-		g.db.fail(fmt.Errorf("logstore: group %d: read entry %d of %d..%d: %w", g.id, index, s.boundary, s.last, err))
-		return g.db.answer(errUnanswered)
+		return g.Halt(fmt.Errorf("logstore: group %d: read entry %d of %d..%d: %w", g.id, index, s.boundary, s.last, err))
 	}
 }
 
@@ -171,7 +175,7 @@ func (g *Group) readEntry(index uint64) (raft.Log, error) {
 	return g.db.readEntry(g.id, index)
 }
 
-// termAt is the term of an index from first to last. Writer only.
+// termAt is the term of an index from first to last, or 0 if that entry is damaged. Writer only.
 func (g *Group) termAt(index uint64) (uint64, error) {
 	switch s := &g.state; index {
 	case s.boundary:
@@ -184,7 +188,7 @@ func (g *Group) termAt(index uint64) (uint64, error) {
 		return l.Term, nil
 	}
 	l, err := g.db.readEntry(g.id, index)
-	if err != nil {
+	if err != nil && !IsDamagedEntry(err) {
 		return 0, fmt.Errorf("logstore: group %d: read term of entry %d: %w", g.id, index, err)
 	}
 	return l.Term, nil

@@ -122,15 +122,16 @@ func (g *Group) loadLog(span segments.Span) error {
 			return corrupt(g.db.opts.Dir, &CorruptError{Group: g.id, Detail: fmt.Sprintf(
 				"its log has %d entries from %d to %d, and its boundary is %d", span.Entries, span.First, span.Last, s.boundary)})
 		}
+		s.boundaryStored = span.First == s.boundary
+		s.last = span.Last
 		last, err := g.db.readEntry(g.id, span.Last)
 		if errors.Is(err, errFormat) || errors.Is(err, errTruncated) {
 			return g.db.damaged(g.id, entryKey(g.id, span.Last), err)
 		}
-		if err != nil {
+		if err != nil && !IsDamagedEntry(err) {
 			return fmt.Errorf("logstore: group %d: read last entry: %w", g.id, err)
 		}
-		s.boundaryStored = span.First == s.boundary
-		s.last, s.lastTerm = last.Index, last.Term
+		s.lastTerm = last.Term
 	}
 	g.sizes.restore(s.boundary, s.last, int64(span.Bytes))
 	return nil

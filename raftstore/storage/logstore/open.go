@@ -62,7 +62,8 @@ func (d *DB) path(name string) string { return d.opts.FS.PathJoin(d.opts.Dir, na
 
 func (d *DB) segmentOptions() segments.Options {
 	return segments.Options{
-		FS: d.opts.FS, Dir: d.path(segmentsName), SegmentBytes: d.opts.SegmentBytes, Room: d.opts.RoomToCopy, Reclaimable: d.wakeSweeper,
+		FS: d.opts.FS, Dir: d.path(segmentsName), SegmentBytes: d.opts.SegmentBytes, Room: d.opts.RoomToCopy,
+		Reclaimable: d.wakeSweeper, Damaged: d.noteDamage,
 	}
 }
 
@@ -117,6 +118,12 @@ func (d *DB) loadSegments(file highWaterFile) (*segments.Recovered, error) {
 	if err := d.load(d.segments.Contents()); err != nil {
 		return nil, err
 	}
+	for _, entry := range recovered.Flipped {
+		if _, err := d.readEntry(entry.Group, entry.Index); errors.Is(err, segments.ErrNotFound) { // otherwise it notes the damage
+			d.opts.Events.Corruption()
+			d.opts.Logger.Warn("a truncated entry of a Raft log is damaged: check the node's disk and memory", "shard", entry.Group, "index", entry.Index)
+		}
+	}
 	return recovered, d.checkHighWater(file)
 }
 
@@ -158,7 +165,8 @@ func (g *Group) checkMark(m highWaterMark) *CorruptError {
 	if err != nil {
 		return &CorruptError{Detail: err.Error()}
 	}
-	if term != m.lastTerm {
+	// A damaged entry has no term. It is either applied, and so the right one, or ends its replica (LS5).
+	if term != m.lastTerm && term != 0 && m.lastTerm != 0 {
 		return &CorruptError{What: fmt.Sprintf("term of entry %d", m.last), Have: term, Want: m.lastTerm}
 	}
 	return nil

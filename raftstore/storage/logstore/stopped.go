@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"errors"
+	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,7 +16,7 @@ type Stopped struct{ db *DB }
 
 // OpenStopped opens the database in dir, and checks it as Open does.
 func OpenStopped(fs vfs.FS, dir string, logger pebble.Logger) (*Stopped, error) {
-	d := newDB(Options{FS: fs, Dir: dir, Events: new(dbevents.Counter)})
+	d := newDB(Options{FS: fs, Dir: dir, Events: new(dbevents.Counter), Logger: slog.New(slog.DiscardHandler)})
 	s := &Stopped{d}
 	if err := s.load(logger); err != nil {
 		return nil, errors.Join(err, s.Close())

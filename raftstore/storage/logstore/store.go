@@ -23,8 +23,11 @@ func (d *DB) read(group, index uint64) (segments.Change, error) {
 // readEntry returns segments.ErrNotFound for an entry that is not stored.
 func (d *DB) readEntry(group, index uint64) (raft.Log, error) {
 	c, err := d.read(group, index)
+	if IsDamagedEntry(err) {
+		return raft.Log{}, damagedEntry(group, err)
+	}
 	if err != nil {
-		return raft.Log{}, d.explain(err)
+		return raft.Log{}, err
 	}
 	l, err := decodeEntry(c.Head, index) // a converted entry has its data there too
 	if len(c.Body) > 0 {

@@ -85,6 +85,9 @@ func (g *Group) allowed(upTo uint64) uint64 {
 	}
 	upTo = min(upTo, s.last)
 	g.wanted = upTo
+	if s.stores(g.damage.index) { // no follower gets past it, and it cannot be the boundary
+		g.dropPins(g.damage.index + 1)
+	}
 	for _, p := range g.pins {
 		upTo = min(upTo, max(p.index, 1)-1)
 	}
@@ -120,7 +123,7 @@ func (g *Group) truncatePrefix(b *batch, upTo uint64) error {
 			return nil
 		}
 		term, err := g.termAt(to)
-		if err != nil {
+		if err != nil || term == 0 { // the owner learns of the damage, and truncates further
 			return err
 		}
 		g.mu.Lock()

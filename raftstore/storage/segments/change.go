@@ -12,7 +12,7 @@ type Kind uint8
 
 // The kinds that callers write.
 const (
-	PutEntry      Kind = 1 // stores Head and Body as the entry of Group at Index, replacing any other
+	PutEntry      Kind = 1 // stores Head and Body, not both empty, as the entry of Group at Index, replacing any other
 	DeleteEntries Kind = 2 // deletes the entries of Group from Index up to, but not including, End
 	SetRecord     Kind = 3 // stores Body under the key Head
 	DeleteRecord  Kind = 4 // deletes the record with the key Head

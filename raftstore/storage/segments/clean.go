@@ -130,6 +130,9 @@ func (l *Log) remove(numbers []uint64) error {
 	return nil
 }
 
+// EndSegment begins a new segment, so that a start reads only its checkpoint.
+func (l *Log) EndSegment() error { return l.endIfWasteful(Complete) }
+
 // endIfWasteful begins a new segment if the effort calls for emptying the newest.
 func (l *Log) endIfWasteful(effort Effort) (harmless error) {
 	err := l.inTurn(func() error {
@@ -195,7 +198,9 @@ func (l *Log) copyForward(ctx context.Context, number uint64) error {
 			if errors.Is(err, ErrNotFound) {
 				continue
 			}
-			if err != nil {
+			if isDamage(err) { // an empty entry keeps its place, and is read as damaged too
+				c = Change{Kind: PutEntry, Group: run.Group, Index: index}
+			} else if err != nil {
 				return err
 			}
 			copies = append(copies, c)

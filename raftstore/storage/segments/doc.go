@@ -21,7 +21,7 @@
 //   - SG2: a segment gets its name only once its checkpoint and the seal of its predecessor are
 //     durable. Only the newest segment can therefore end in a torn write.
 //   - SG3: a frame states how much of its file was durable when it was written. An invalid frame is a
-//     torn end unless a later frame states that it was durable. Then it is a [DamageError].
+//     torn end unless a later frame states that it was durable. Then it is damaged.
 //   - SG4: every frame begins with the random salt of its segment. Neither the former contents of a
 //     reused file nor a user's value can pass for a frame.
 //   - SG5: a segment is reused or deleted only after the changes that emptied it are durable, and after
@@ -30,6 +30,8 @@
 //     can return. It first writes again what is not known to be durable, because the kernel may still
 //     serve pages that a failed sync has dropped.
 //   - SG7: after a write or a sync has failed, all later ones fail.
+//   - SG8: a damaged entry keeps its place in the index, and only reading it gives a [DamageError]. A
+//     start gives that error unless it can prove that a damaged frame has lost no more than one entry.
 //
 // Damage to the last durable frame looks like a torn end, and so does the loss of the newest file.
 // The caller detects both with its high-water mark.

@@ -37,7 +37,11 @@ type frame struct {
 
 // frameAt returns the frame at an offset of a file, if a valid one begins there.
 func frameAt(file []byte, offset int, s salt) (_ frame, ok bool) {
-	b := file[offset:]
+	return parseFrame(file[offset:], offset, s)
+}
+
+// parseFrame is frameAt for the bytes from that offset on.
+func parseFrame(b []byte, offset int, s salt) (_ frame, ok bool) {
 	if len(b) < headerBytes+checksumBytes || salt(b) != s {
 		return frame{}, false
 	}

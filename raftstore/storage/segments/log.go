@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Options configure a Log. All fields are required, but a read-only log needs only FS and Dir.
+// Options configure a Log. All fields are required, but a read-only log needs only FS, Dir and Damaged.
 type Options struct {
 	FS  vfs.FS
 	Dir string
@@ -21,6 +21,8 @@ type Options struct {
 	Room func(bytes uint64) bool
 	// Reclaimable is called after a write that may have left work for Clean. It must not block.
 	Reclaimable func()
+	// Damaged is called whenever Read or Clean meets a damaged entry.
+	Damaged func(EntryID, error)
 }
 
 // Log is a directory of segments.
@@ -48,6 +50,7 @@ type segment struct {
 	path    string
 	file    vfs.File // for reading; nil beyond maxOpenSegments
 	readers sync.WaitGroup
+	damaged atomic.Bool
 	size    int64 // of the file, which may be longer than its frames; guarded by Log.mu
 }
 
@@ -80,7 +83,8 @@ func (l *Log) Write(changes []Change) error {
 }
 
 func (l *Log) write(changes []Change) error {
-	full := l.writer.end >= l.rotateAt
+	// A start reads all of the newest segment, and may not get past its damage.
+	full := l.writer.end >= l.rotateAt || l.newest.damaged.Load()
 	if full {
 		if err := l.rotate(); err != nil {
 			return err

@@ -33,7 +33,10 @@ func must(t testing.TB, err error) {
 }
 
 func options(fs vfs.FS) Options {
-	return Options{FS: fs, Dir: testDir, SegmentBytes: testSegmentBytes, Room: func(uint64) bool { return true }, Reclaimable: func() {}}
+	return Options{
+		FS: fs, Dir: testDir, SegmentBytes: testSegmentBytes,
+		Room: func(uint64) bool { return true }, Reclaimable: func() {}, Damaged: func(EntryID, error) {},
+	}
 }
 
 func create(t testing.TB, fs vfs.FS) *Log {
@@ -124,11 +127,6 @@ func allFiles(t testing.TB, fs vfs.FS) (all []byte) {
 	return all
 }
 
-func isDamage(err error) bool {
-	_, ok := errors.AsType[*DamageError](err)
-	return ok
-}
-
 // reference is a log in its simplest form.
 type reference struct {
 	entries map[[2]uint64]Change
@@ -208,11 +206,81 @@ func TestSG3_EveryChangedByteBeforeTheLastSyncIsDamage(t *testing.T) {
 	commit(t, l) // as the probe of an idle disk does
 	for at, b := range readFile(t, fs, l.newest.path)[:proven] {
 		hurt := powerCut(fs)
-		overwrite(t, hurt, l.newest.path, at, []byte{b ^ 0x10})
+		overwrite(t, hurt, l.newest.path, at, []byte{b ^ 0x30})
 		if _, err := Recover(options(hurt)); !isDamage(err) {
 			t.Errorf("with byte %d of %d changed, the log opens with the error %v", at, proven, err)
 		}
 	}
+}
+
+func TestSG8_AFlippedBitCostsAtMostTheEntryThatHasIt(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	l := create(t, fs)
+	checkpointEnd := l.writer.end
+	// The groups and indexes differ by one bit, so that a flip can make one entry look like another.
+	changes := []Change{entry(6, 2, 5), entry(7, 2, 5), {Kind: SetRecord, Head: []byte("vote")}, deletion(8, 0, 9), entry(7, 3, 5)}
+	commit(t, l, changes...)
+	slots, proven := slices.Clone(l.writer.slots), l.writer.end
+	commit(t, l, entry(7, 4, 5))
+	original := readFile(t, fs, l.newest.path)
+	for bit := range 8 * proven {
+		at := bit / 8
+		hit := slices.IndexFunc(slots, func(s slot) bool { return int(s.offset) <= at && at < int(s.offset+s.length) })
+		hurt := powerCut(fs)
+		overwrite(t, hurt, l.newest.path, at, []byte{original[at] ^ 1<<(bit%8)})
+		r, err := Recover(options(hurt))
+		if at < checkpointEnd || hit >= 0 && changes[hit].Kind != PutEntry {
+			if !isDamage(err) {
+				t.Fatalf("with bit %d flipped, the log opens with the error %v", bit, err)
+			}
+			continue
+		}
+		must(t, err)
+		if hit >= 0 && !slices.Equal(r.Flipped, []EntryID{{changes[hit].Group, changes[hit].Index}}) || hit < 0 && r.Flipped != nil {
+			t.Fatalf("bit %d is in change %d, but the start reports %v", bit, hit, r.Flipped)
+		}
+		must(t, r.Resume())
+		again := reopen(t, powerCut(hurt))
+		for i, c := range append(changes, entry(7, 4, 5)) {
+			if _, err := again.Read(c.Group, c.Index); i == hit && !isDamage(err) {
+				t.Fatalf("with bit %d flipped, its entry is read with the error %v", bit, err)
+			}
+			if i != hit && c.Kind == PutEntry {
+				wantEntry(t, again, c)
+			}
+		}
+	}
+}
+
+func TestSG8_TheCleanerReportsADamagedEntryAndKeepsItsPlace(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	l := create(t, fs)
+	var reported []EntryID
+	l.opts.Damaged = func(entry EntryID, _ error) { reported = append(reported, entry) }
+	fill(t, l, 7, 1, 4)
+	path := l.newest.path
+	overwrite(t, fs, path, 1500, make([]byte, 100))
+	must(t, l.Clean(t.Context(), Complete))
+	if _, err := fs.Stat(path); err == nil || !slices.Equal(reported, []EntryID{{7, 2}}) {
+		t.Errorf("looking for the damaged file gives the error %v, and %v were reported", err, reported)
+	}
+	l = reopen(t, powerCut(fs))
+	if _, err := l.Read(7, 2); !isDamage(err) {
+		t.Errorf("the entry is read with the error %v", err)
+	}
+	wantEntry(t, l, entry(7, 3, 1000))
+}
+
+func TestSG8_ASegmentEndsWhenDamageIsFoundInIt(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	l := create(t, fs)
+	fill(t, l, 7, 1, 4)
+	overwrite(t, fs, l.newest.path, 1500, make([]byte, 100))
+	if _, err := l.Read(7, 2); !isDamage(err) {
+		t.Fatalf("the entry is read with the error %v", err)
+	}
+	commit(t, l)
+	wantLast(t, reopen(t, powerCut(fs)), 7, 3)
 }
 
 // tornLog has the entries 1 and 3. The disk has lost entry 2, which was not synced before 3 was written.

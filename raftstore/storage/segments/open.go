@@ -38,6 +38,9 @@ func Create(o Options) (*Log, error) {
 // the contents, and refuse them without having destroyed any evidence. It must not write before Resume.
 type Recovered struct {
 	*Log
+	// Flipped lists the entries in which the start has found a flipped bit. Some may have been deleted since.
+	Flipped []EntryID
+
 	salt    salt
 	durable int      // how much of the newest segment is known to have been synced
 	tail    []byte   // the valid frames after that
@@ -128,7 +131,11 @@ func (r *Recovered) replay() error {
 	for {
 		f, ok := frameAt(file, end, r.salt)
 		if !ok && (end == 0 || wasDurable(file, end, r.salt)) {
-			return damaged(s.path, "the frame at offset %d was synced, but is invalid now", end)
+			var hit []EntryID
+			if f, hit, ok = identify(file, end, r.salt); !ok || end == 0 {
+				return damaged(s.path, "the frame at offset %d was synced, but is invalid now", end)
+			}
+			r.Flipped = append(r.Flipped, hit...)
 		}
 		if !ok || len(f.changes) > 0 && Kind(f.changes[0]) == sealSegment {
 			break

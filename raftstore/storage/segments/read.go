@@ -25,6 +25,14 @@ func damaged(path, format string, args ...any) error {
 	return &DamageError{Path: path, Detail: fmt.Sprintf(format, args...)}
 }
 
+func isDamage(err error) bool {
+	_, is := errors.AsType[*DamageError](err)
+	return is
+}
+
+// EntryID names an entry.
+type EntryID struct{ Group, Index uint64 }
+
 // place is where an entry is.
 type place struct {
 	segment  *segment
@@ -34,14 +42,28 @@ type place struct {
 	slotAt   int64 // in a sealed one, whose seal has the slot at this offset
 }
 
-// Read returns the change that has stored an entry. Its parts belong to the caller.
+// Read returns the change that has stored an entry. Its parts belong to the caller. A [DamageError]
+// concerns only this entry.
 func (l *Log) Read(group, index uint64) (Change, error) {
 	p, found := l.acquire(group, index)
 	if !found {
 		return Change{}, ErrNotFound
 	}
-	defer p.segment.readers.Done()
-	b, err := p.read(l.opts.FS)
+	c, err := p.readEntry(l.opts.FS, group, index)
+	p.segment.readers.Done()
+	if isDamage(err) {
+		p.segment.damaged.Store(true)
+	} else if err == nil && len(c.Head)+len(c.Body) == 0 { // see copyForward
+		err = damaged(p.segment.path, "entry %d of group %d was lost in an earlier segment", index, group)
+	}
+	if isDamage(err) {
+		l.opts.Damaged(EntryID{group, index}, err)
+	}
+	return c, err
+}
+
+func (p place) readEntry(fs vfs.FS, group, index uint64) (Change, error) {
+	b, err := p.read(fs)
 	if err != nil {
 		return Change{}, err
 	}

@@ -148,6 +148,7 @@ func (f *Flusher) Run() {
 			f.reclaim()
 		case now := <-tick.C:
 			f.recordCommitted()
+			f.dropDamage()
 			released := f.retainer.update(f.opts.Groups())
 			if f.pins.look(now) || released {
 				f.truncateLogs()
@@ -276,6 +277,19 @@ func (f *Flusher) truncateLogs() {
 // it; whichever is late is put right by the other's next look.
 func (f *Flusher) CheckLogBound() {
 	f.opts.ObserveLogs(f.logBytes(), f.opts.MaxLogBytes)
+}
+
+// dropDamage truncates the logs past their damaged entries, for which those must be durably applied (LS5).
+func (f *Flusher) dropDamage() {
+	for _, g := range f.opts.Groups() {
+		wantsFlush, err := g.DropDamage()
+		if err != nil {
+			f.opts.Logger.Warn("could not truncate the Raft log past a damaged entry", "shard", g.Shard(), "err", err)
+		}
+		if wantsFlush {
+			f.flush()
+		}
+	}
 }
 
 // recordCommitted notes in the logs how far they are applied. The state is flushed too rarely to

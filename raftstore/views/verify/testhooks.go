@@ -20,7 +20,7 @@ const (
 func (v *Verifier) TakeNow(a *applied.Replica) (hash func() Result) {
 	w := &Verification{
 		owner: v, key: verifyKey{shard: a.Shard()}, ctx: context.Background(), replica: a, index: a.Current().Index,
-		view: v.engine.State().NewSnapshot(),
+		view: v.engine.State().NewSnapshot(), log: v.engine.Log().Group(uint64(a.Shard())),
 	}
 	return w.hash
 }

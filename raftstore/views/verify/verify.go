@@ -20,6 +20,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/storage"
 	"github.com/ringfort/ringfort/raftstore/storage/keyindex"
+	"github.com/ringfort/ringfort/raftstore/storage/logstore"
 	"github.com/ringfort/ringfort/raftstore/storage/statedb"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -73,6 +74,7 @@ type Verification struct {
 	replica *applied.Replica
 	index   uint64
 	view    *pebble.Snapshot
+	log     *logstore.Group
 }
 
 // Result is what became of a Verification.
@@ -158,6 +160,7 @@ func (v *Verifier) Take(of *applied.Replica, index uint64, ids []state.VerifyID)
 		v.mu.Unlock()
 
 		w.index, w.view = index, v.engine.State().NewSnapshot()
+		w.log = v.engine.Log().Group(uint64(of.Shard()))
 		w.taken <- index
 		v.mu.Lock()
 		v.mu.queue = append(v.mu.queue, w)
@@ -214,10 +217,22 @@ func (w *Verification) hash() Result {
 	if e := w.view.Close(); err == nil && e != nil {
 		err = fmt.Errorf("shard %d: verify: %w", w.key.shard, e)
 	}
+	if err == nil && w.slots.From <= arc.From {
+		err = w.checkLog()
+	}
 	if err != nil {
 		out.Digest, out.Err = state.Digest{}, err
 	}
 	return out
+}
+
+// checkLog reads the replica's log, once for all its ranges, so that a damaged entry is dropped before a
+// follower needs it (LS5). Such damage leaves the digest valid.
+func (w *Verification) checkLog() error {
+	if err := w.log.Check(0, w.index, w.newPace()); err != nil {
+		return fmt.Errorf("shard %d: verify the log: %w", w.key.shard, err)
+	}
+	return nil
 }
 
 // sum hashes the wanted slots of the shard's arc, and checks the key index in the same pass.
@@ -249,25 +264,37 @@ const paceBytes = 64 << 10
 
 // Scan implements state.Reader.
 func (r pacedReader) Scan(from, to []byte, fn func(k, v []byte) error) error {
-	read, since, pacer := 0, time.Now(), r.of.owner.engine.Budget().NewPacer(bulk.Verify, 1)
+	pace := r.of.newPace()
 	return r.Reader.Scan(from, to, func(k, v []byte) error {
-		if read == 0 && r.of.ctx.Err() != nil {
-			return kverr.New(kverr.Closed, "the verification was cancelled")
-		}
-		if read += len(k) + len(v); read >= paceBytes {
-			// A background verification must not hold up one that an operator waits for.
-			if rate := r.of.rate.Load(); rate > 0 && !r.of.owner.hasUrgent() {
-				// The time spent reading counts, or the scan would stay well below the rate.
-				pause := time.Duration(uint64(read)*uint64(time.Second)/rate) - time.Since(since)
-				_ = clock.Sleep(r.of.ctx, pause) // the next key checks the context
-			} else {
-				pacer.Rest(r.of.ctx, time.Since(since))
-			}
-			read, since = 0, time.Now()
+		if err := pace(len(k) + len(v)); err != nil {
+			return err
 		}
 		r.index.Key(k, len(v))
 		return fn(k, v)
 	})
+}
+
+// newPace returns a function that is told of the bytes that were read. It pauses when that is due, and
+// fails when nobody waits for the verification.
+func (w *Verification) newPace() func(bytes int) error {
+	read, since, pacer := 0, time.Now(), w.owner.engine.Budget().NewPacer(bulk.Verify, 1)
+	return func(bytes int) error {
+		if read == 0 && w.ctx.Err() != nil {
+			return kverr.New(kverr.Closed, "the verification was cancelled")
+		}
+		if read += bytes; read >= paceBytes {
+			// A background verification must not hold up one that an operator waits for.
+			if rate := w.rate.Load(); rate > 0 && !w.owner.hasUrgent() {
+				// The time spent reading counts, or the scan would stay well below the rate.
+				pause := time.Duration(uint64(read)*uint64(time.Second)/rate) - time.Since(since)
+				_ = clock.Sleep(w.ctx, pause) // the next call checks the context
+			} else {
+				pacer.Rest(w.ctx, time.Since(since))
+			}
+			read, since = 0, time.Now()
+		}
+		return nil
+	}
 }
 
 // hasUrgent reports whether a verification without a rate limit is waiting.

@@ -11,8 +11,8 @@
 // first two elect a leader without the last writes.
 //
 // What may happen to the damaged node is anything but a lie: it may refuse to start,
-// end by itself, quarantine a replica, or not notice. The report counts it by kind
-// of file.
+// end by itself, quarantine a replica, drop a log entry, or not notice. The report counts
+// it by kind of file.
 //
 // A watch from before the first write must never pass a change silently, and must get all of them
 // once the third node runs. Damage to the history files must leave the node and its replicas running,

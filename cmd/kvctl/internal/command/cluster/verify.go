@@ -28,7 +28,8 @@ func clusterVerifyCommand(env *cmdenv.Env) *cobra.Command {
 log entry, so writes can continue. All nodes read their data at once and yield to clients, and no
 data is changed. The result is recorded: kvctl cluster status reports a mismatch until a later
 verification finds none. Each node also samples its key index, and rebuilds it in the background if
-it is damaged. That does not affect the result or the exit code.
+it is damaged. It reads its Raft logs too, and drops damaged entries. Neither affects the result or
+the exit code.
 
 Transient failures are retried. The command gives up after five minutes without progress, or when
 an explicit --timeout has expired.
