@@ -8,8 +8,6 @@ const (
 	FirstLevel = 1
 	// OldestLevel is the lowest at which this build serves: that of the last release.
 	OldestLevel = 9
-	// LogSegmentsLevel is needed to keep the Raft logs in segment files, which an older node could not read.
-	LogSegmentsLevel = 9
 	// NewestLevel is the highest that this build knows.
 	NewestLevel = 10
 )

@@ -1,10 +1,5 @@
 package feature
 
-import "github.com/ringfort/ringfort/shardmap"
-
-// LogSegments is the last feature of cluster version 9.
-var LogSegments = row(shardmap.LogSegmentsLevel, "Raft logs in segment files, which write each value once", "reference/storage.md")
-
 // The features of cluster version 10.
 var (
 	SharedAuto = row(10, "telling auto from a number when the settings of nodes are compared", "troubleshooting.md#settings_differ")
