@@ -269,12 +269,52 @@ func TestDB4_ALargeMarkedValueIsMovedOnALowDisk(t *testing.T) {
 	})
 }
 
+// fullOnceConverted is a disk that has room for the conversion of the logs, and is critical after it.
+type fullOnceConverted struct{ *quotafs.FS }
+
+func (d fullOnceConverted) RemoveAll(name string) error {
+	if name == oldLogs {
+		defer d.FillUp(12 << 20)
+	}
+	return d.FS.RemoveAll(name)
+}
+
+const oldLogs = "/data/store/log/db"
+
 func TestAMigrationOnACriticalDiskAllowsDeletes(t *testing.T) {
-	withRecording(t, expirations, onFullDisk(t, nodetest.Options{}, 12<<20), func(t *testing.T, r recording) {
+	o := nodetest.Options{WrapDisk: func(_ int, below vfs.FS) vfs.FS {
+		disk, err := quotafs.New(below, "/data", 300<<20)
+		harness.Check(t, err)
+		return fullOnceConverted{disk}
+	}}
+	withRecording(t, expirations, o, func(t *testing.T, r recording) {
 		r.migrate()
 		r.wantSpace(diskspace.Critical)
 		_, err := r.kv().Delete(t.Context(), &kvv1.DeleteRequest{Key: []byte("session/1")})
 		harness.Check(t, err)
+	})
+}
+
+func TestLS4_ANodeWaitsForRoomToConvertItsLogs(t *testing.T) {
+	disks := make(chan *quotafs.FS, 1)
+	o := nodetest.Options{WrapDisk: func(_ int, below vfs.FS) vfs.FS {
+		disk, err := quotafs.New(below, "/data", 300<<20)
+		harness.Check(t, err)
+		disk.FillUp(12 << 20) // the logs have 54 MB
+		disks <- disk
+		return disk
+	}}
+	withRecording(t, expirations, o, func(t *testing.T, r recording) {
+		started := make(chan error, 1)
+		go func() { started <- r.Servers[0].Start() }()
+		disk := <-disks
+		time.Sleep(2500 * time.Millisecond)
+		if _, err := disk.Stat(oldLogs); err != nil || len(started) > 0 {
+			t.Errorf("the node has not waited: looking for its old logs gives the error %v", err)
+		}
+		disk.Fill(0)
+		harness.Check(t, <-started)
+		r.awaitMigration()
 	})
 }
 
