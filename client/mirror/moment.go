@@ -31,7 +31,7 @@ const (
 	maxHoldRest    = time.Second
 )
 
-// checkBackoff spaces out the checks that fail even under a hold.
+// checkBackoff spaces out the checks once a hold has been requested.
 var checkBackoff = backoff.Policy{First: 10 * time.Millisecond, Longest: 250 * time.Millisecond}
 
 // errMerged asks for a new listing, because a watch keeps following the parts of a merged shard separately.
@@ -60,7 +60,7 @@ func (m *monitor) catchUp(ctx context.Context) error {
 			return err
 		}
 		if tries >= failuresBeforeHold {
-			m.sleep(ctx, checkBackoff.Jittered(tries-failuresBeforeHold+1, rand.Uint64N))
+			await(ctx, m.follower.hurry, checkBackoff.Jittered(tries-failuresBeforeHold+1, rand.Uint64N))
 		}
 	}
 }
@@ -90,43 +90,39 @@ func (m *monitor) confirm(ctx context.Context) error {
 func (m *monitor) confirmUnderHold(ctx context.Context) error {
 	granted, release := clienthooks.Hold(ctx, m.follower.client, m.follower.keys)
 	defer release()
-	select {
-	case <-granted:
-	case <-ctx.Done():
-		return fmt.Errorf("the keys keep changing, and no hold has been granted: %w", ctx.Err())
+	// A hold can wait long for its budget or for a silent node, and a check may pass without it.
+	for tries := 1; !await(ctx, granted, checkBackoff.Pause(tries)); tries++ {
+		if err := m.confirm(ctx); !errors.Is(err, client.ErrChanged) || ctx.Err() != nil {
+			return err
+		}
 	}
 	began := time.Now()
 	defer func() { m.held += time.Since(began) }()
-	ended := time.After(maxHold)
 	for {
 		err := m.confirm(ctx)
-		if !errors.Is(err, client.ErrChanged) {
-			return err
-		}
-		select {
-		case <-m.arrived:
-		case <-ended:
-			return err
-		case <-ctx.Done():
+		left := maxHold - time.Since(began)
+		if !errors.Is(err, client.ErrChanged) || left <= 0 || !await(ctx, m.arrived, left) {
 			return err
 		}
 	}
 }
 
-// rest follows a confirmation that has taken some time.
+// rest follows a confirmation that has taken some time. A call of Sync ends it early.
 func (m *monitor) rest(ctx context.Context, took time.Duration) {
 	d := max(min(restFactor*took, maxRest), min(holdRestFactor*m.held, maxHoldRest))
 	m.held = 0
-	m.sleep(ctx, d)
+	await(ctx, m.follower.hurry, d)
 }
 
-// sleep ends early if a call of Sync is waiting.
-func (m *monitor) sleep(ctx context.Context, d time.Duration) {
+// await waits for a signal, and reports whether it has come within the limit and before the end of ctx.
+func await(ctx context.Context, signal <-chan struct{}, limit time.Duration) bool {
 	select {
-	case <-time.After(d):
-	case <-m.follower.hurry:
+	case <-signal:
+		return true
+	case <-time.After(limit):
 	case <-ctx.Done():
 	}
+	return false
 }
 
 // inOneShard reports whether one shard has all the keys, as far as the client knows.
