@@ -184,9 +184,11 @@ func TestNS4_AStaleDataDirectoryRaisesTheRevision(t *testing.T) {
 		want, image := s.Namespace(t, "default").Contents(), s.Image()
 		seen := s.Namespace(t, "default").Put("k", "lost")
 		nodetest.StopNodes(t, s)
+		time.Sleep(time.Second) // a shard's versions are a few microseconds ahead of its time
 		s.SetImage(image)
 		s.Configure(func(c *config.Config) { c.AllowStaleData = true })
 		nodetest.StartNodes(t, s)
+		c.AwaitServed(t) // the image may be older than the saved shard map
 		s.Namespace(t, "default").WantRaised(want, seen)
 	})
 }
