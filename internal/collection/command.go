@@ -61,7 +61,8 @@ type Command struct {
 	RaftTerm uint64
 	// Patient is not encoded either. It lets a read that holds up no shard walk far before ErrUnindexed.
 	Patient bool
-	// Replaced is not encoded. It is the head that was deleted for a patch with Replace, if any.
+	// Replaced is not encoded. It is the head that was deleted for a patch with Replace, or the last one of a
+	// removed namespace, if any.
 	Replaced *Head
 	// Reserve, if set, is asked for the bytes that a read counts as returned, before the read holds them.
 	// Such a read also fails as soon as its reply is known to exceed the budget. That changes its cost, so

@@ -67,6 +67,9 @@ func runRequest(r *run, args [][]byte) Reply {
 		return null
 	}
 	before := r.head.NamespaceState()
+	if !exists && r.cmd.Replaced != nil {
+		before = mvcc.Removed(r.cmd.Replaced.NamespaceState())
+	}
 	state := before
 	outcome := mvcc.Run(&state, namespaceRecords{r, true}, request, int64(r.now))
 	if state == before && !r.changed {

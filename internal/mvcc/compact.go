@@ -34,7 +34,8 @@ func (s *State) compact(revision int64) {
 	s.Compacted = revision
 }
 
-// checkpoint is the revision that a namespace had at a shard time.
+// checkpoint is the revision that a namespace had at a shard time. With the time 0, it is the first revision
+// of one that has replaced a removed namespace.
 type checkpoint struct{ revision, time int64 }
 
 // retentionSlack is the share of RetainRevisions by which the history grows between two compactions.

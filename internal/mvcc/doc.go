@@ -19,6 +19,7 @@
 //   - NS5 A purge changes no response but the size.
 //   - NS6 The term of a namespace rises with the first write of each leader, and after a loss of writes. It
 //     never falls, not even for a new namespace of the same name. Package collection keeps it.
+//   - NS7 A namespace begins above all revisions of a removed one with its name, and has compacted them.
 //
 // The package does no I/O of its own and starts no goroutines.
 package mvcc

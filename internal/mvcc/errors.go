@@ -30,6 +30,8 @@ const (
 	// ErrUnready asks the caller to send [Step] until that has no more to do, and then to try again.
 	ErrUnready
 	ErrOtherImport
+	// ErrRemoved is the ErrNoNamespace of a name that has been used.
+	ErrRemoved
 )
 
 var refusalTexts = map[Refusal]string{
@@ -45,7 +47,11 @@ var refusalTexts = map[Refusal]string{
 	ErrImporting:       "the namespace serves no clients until kvctl namespace import has finished",
 	ErrNotImporting:    "the namespace is not being imported",
 	ErrOtherImport:     "another import has taken over the namespace",
+	ErrRemoved:         "the namespace has been removed; restore it, or create it again with kvctl namespace create",
 	ErrUnready:         "the namespace is finishing a large deletion or a restore",
 }
 
 func (r Refusal) Error() string { return refusalTexts[r] }
+
+// Is makes ErrRemoved match ErrNoNamespace.
+func (r Refusal) Is(target error) bool { return r == ErrRemoved && target == ErrNoNamespace }

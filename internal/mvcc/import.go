@@ -71,6 +71,9 @@ func (r *FinishImport) run(s *store) (Response, error) {
 	}
 	s.Revision = max(s.Revision, r.Revision)
 	s.compact(min(r.Compacted, s.Revision))
+	if s.checkpoint.revision > 0 { // see continueAfter
+		s.compact(s.checkpoint.revision)
+	}
 	s.Importing = false
 	return s.status(), nil
 }

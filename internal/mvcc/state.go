@@ -26,6 +26,8 @@ type State struct {
 	imported   int64 // the number of imported events
 	checkpoint checkpoint
 	purge      purgeState
+
+	removed *State // is not stored; see Removed
 }
 
 // Limits are the settings of a namespace. Zero stands for no limit.
@@ -105,7 +107,7 @@ func (r *Create) code(c *codec) {
 func (*Create) Effect() Effect { return Adds }
 
 func (r *Create) run(s *store) (Response, error) {
-	unused := s.Revision == 1 && s.Grants == 0 && !s.Importing && !s.Copied
+	unused := s.atFirstRevision() && s.Grants == 0 && !s.Importing && !s.Copied
 	if s.Exists() && !(r.ForImport && unused) {
 		return Response{}, ErrNamespaceExists
 	}
@@ -113,9 +115,16 @@ func (r *Create) run(s *store) (Response, error) {
 	if limits == (Limits{}) {
 		limits = s.Limits
 	}
+	previous := s.removed
+	if s.Revision > 1 {
+		previous = new(*s.State)
+	}
 	*s.State = NewState()
 	s.Limits = limits
 	s.Importing = r.ForImport
+	if previous != nil {
+		s.continueAfter(previous)
+	}
 	if r.AfterLoss {
 		s.Copied = true
 		s.written = firstMicros

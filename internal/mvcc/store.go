@@ -65,6 +65,8 @@ func (s *store) admit(r Request) error {
 	switch k := r.kind(); {
 	case k == kindCreate:
 		return nil
+	case s.removed != nil:
+		return ErrRemoved
 	case !s.Exists():
 		return ErrNoNamespace
 	case k == kindStatus, k == kindSetLimits, k == kindStep:

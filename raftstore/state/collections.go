@@ -69,7 +69,7 @@ func OpenCollection(store Records, slot shardmap.Slot, head collection.Head) *co
 
 // Query runs an encoded command that only reads, on a key whose value is zero if it is absent. It returns
 // the encoded reply if the verdict is Applied. The verdict Faulted comes with its cause.
-func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules collection.Rules, now uint64, patient bool, cost *collection.Cost) ([]byte, Verdict, error) {
+func Query(store Records, slot shardmap.Slot, key []byte, v *Value, command []byte, rules collection.Rules, now uint64, patient bool, cost *collection.Cost) ([]byte, Verdict, error) {
 	cmd, err := collection.DecodeCommand(command)
 	if err != nil {
 		return nil, 0, err
@@ -80,6 +80,9 @@ func Query(store Records, slot shardmap.Slot, v *Value, command []byte, rules co
 		return outcome(collection.RunOnString(cmd))
 	}
 	head, err := v.Head()
+	if err == nil && v.Version == 0 {
+		cmd.Replaced, err = lastHead(store, slot, key)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
@@ -170,6 +173,11 @@ func (d *decision) run(op *Op, t *keyState) (reply collection.Reply, changed boo
 	cmd.Rules = collection.Rules(min(d.rules, Rules6))
 	if d.rules >= Rules10 {
 		cmd.RaftTerm = d.m.position.Term
+	}
+	if !t.exists && isNamespace(t.key) {
+		if cmd.Replaced, err = d.predecessor(t); err != nil {
+			return reply, false, err
+		}
 	}
 	replaces := t.exists && cmd.Replaces()
 	if replaces {

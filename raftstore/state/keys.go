@@ -43,6 +43,7 @@ func keyTooLong(stored []byte) bool {
 //	           0x30   the owner of a collection: its ID; the value is the user's key
 //	           0x31   a marker of garbage: due time u64 BE, the collection's ID
 //	           0x32   a record of a collection: its ID, then see package collection
+//	           0x38   the last head of a removed etcd namespace: its key
 //	           0x40   room for history
 //
 // Kind 0x00 sorts first under a slot, so a shard's own keys are the first of its
@@ -54,6 +55,7 @@ const (
 	kindOwner    = 0x30
 	kindMarker   = 0x31
 	kindElement  = 0x32
+	kindRemoved  = 0x38
 	// kindHistory = 0x40 is taken.
 )
 

@@ -423,7 +423,10 @@ func (m *Machine) write(w Batch, slot shardmap.Slot, op *Op, version uint64) err
 }
 
 // remove deletes a key, and its registration if it is ephemeral.
-func (m *Machine) remove(w Writer, slot shardmap.Slot, key []byte) error {
+func (m *Machine) remove(w Batch, slot shardmap.Slot, key []byte) error {
+	if err := m.keepLastHead(w, slot, key); err != nil {
+		return err
+	}
 	if err := m.unregister(w, key); err != nil {
 		return err
 	}

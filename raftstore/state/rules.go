@@ -17,7 +17,7 @@ const (
 	Rules7 = Rules6 + 1 // collections have no new rules
 	Rules9 = Rules7 + 1 // larger shards have larger tables; see Room
 
-	Rules10 = Rules9 + 1 // etcd namespaces have terms
+	Rules10 = Rules9 + 1 // etcd namespaces have terms, and removed ones are remembered
 )
 
 // NewestRules are those of new entries once an upgrade is finished. The others remain for entries and
@@ -26,7 +26,7 @@ const NewestRules = Rules10
 
 // RulesAt returns the rules of new entries at a cluster version.
 func RulesAt(level int) Rules {
-	if feature.NamespaceTerms.EnabledAt(level) {
+	if feature.NamespaceTerms.EnabledAt(level) && feature.RemovedNamespaces.EnabledAt(level) {
 		return Rules10
 	}
 	return Rules9

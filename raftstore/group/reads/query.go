@@ -66,7 +66,7 @@ func (l *lookup) query(r *readCall, values []replica.Value) (tooExpensive bool, 
 		}
 		cost := withheld
 		stored := state.Value{Version: v.Version, Collection: v.Collection, Data: v.Data}
-		v.Data, v.Verdict, err = state.Query(l.view.PointReader, state.SlotFor(l.view.Record.Shard, r.Keys[i]), &stored, command, rules, now, r.expensive, &cost)
+		v.Data, v.Verdict, err = state.Query(l.view.PointReader, state.SlotFor(l.view.Record.Shard, r.Keys[i]), r.Keys[i], &stored, command, rules, now, r.expensive, &cost)
 		if v.Verdict == state.Unindexed {
 			l.reader.cleanup.AwaitRanks(r.Keys[i])
 			return true, nil

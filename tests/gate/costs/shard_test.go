@@ -155,7 +155,7 @@ func (s *shard) read(op *kvv1.Operation) *kvv1.Answer {
 	a := &kvv1.Answer{Found: found, Version: v.Version, Value: v.Data}
 	if kvop.IsCommand(op) {
 		var verdict state.Verdict
-		a.Value, verdict, err = state.Query(records, slot, &v, op.Value, collection.NewestRules, 0, false, new(collection.Cost))
+		a.Value, verdict, err = state.Query(records, slot, op.Key, &v, op.Value, collection.NewestRules, 0, false, new(collection.Cost))
 		if verdict != state.Applied {
 			s.t.Fatalf("%.60q: %v, %v", op.Value, verdict, err)
 		}
