@@ -115,7 +115,7 @@ func (c clientCredentials) Clone() credentials.TransportCredentials { return c }
 // priority ranks a call. While permissions are not enforced, anybody can act as an operator.
 func (l *clientLimits) priority(caller *access.Caller, right access.Right) connlimit.Priority {
 	switch operator := l.gate.IsOperator(caller); {
-	case right != access.Keys && (operator || !l.gate.Enforces()):
+	case right != access.Keys && (operator || !l.gate.Enforces(caller)):
 		return connlimit.Admin
 	case operator:
 		return connlimit.Operator

@@ -243,7 +243,7 @@ func TestMayReadAgreesWithKeyAndCountsNothing(t *testing.T) {
 // Older tables, such as that of a replica that was away, change nothing.
 func TestTablesOnlyRise(t *testing.T) {
 	g := newGate(t, false, &adminv1.AccessTable{Mode: enforce})
-	if newer, err := g.Offer(&peerv1.VersionedAccess{}); newer || err != nil || !g.Enforces() {
+	if newer, err := g.Offer(&peerv1.VersionedAccess{}); newer || err != nil || !g.Enforces(User("u")) {
 		t.Error("an older table counts")
 	}
 }

@@ -77,10 +77,10 @@ func (g *Gate) Tokens() bool {
 	return t != nil && t.tokens
 }
 
-// Enforces reports whether users have only the rights that the table gives them.
-func (g *Gate) Enforces() bool {
+// Enforces reports whether a caller has only the rights that the table gives it.
+func (g *Gate) Enforces(c *Caller) bool {
 	t := g.table.Load()
-	return t != nil && t.mode == adminv1.AccessMode_ACCESS_MODE_ENFORCE
+	return t != nil && g.enforces(t, c)
 }
 
 // IsOperator reports whether a caller is root or has been given the operate permission, in any mode.
@@ -112,7 +112,7 @@ func (g *Gate) free(c *Caller) (*table, bool) {
 	case t == nil:
 		return nil, !g.options.Identifies
 	}
-	return t, t.mode == adminv1.AccessMode_ACCESS_MODE_OPEN && !g.isShutOut(t, c)
+	return t, t.mode == adminv1.AccessMode_ACCESS_MODE_OPEN && !g.enforces(t, c)
 }
 
 // isShutOut reports whether the caller is refused in every mode: the user is disabled, or the certificate
@@ -127,7 +127,18 @@ func (g *Gate) isShutOut(t *table, c *Caller) bool {
 
 // enforces reports whether a caller who lacks a right is refused, and not only reported.
 func (g *Gate) enforces(t *table, c *Caller) bool {
-	return g.isShutOut(t, c) || t.mode == adminv1.AccessMode_ACCESS_MODE_ENFORCE
+	return g.isShutOut(t, c) || g.binds(t.mode, c.name != "" && c.by(t).grants != nil)
+}
+
+// binds reports whether a mode holds a caller to its roles. Where names can be trusted, the open mode exempts
+// only those who are not listed among the users (A8).
+func (g *Gate) binds(mode adminv1.AccessMode, listed bool) bool {
+	return mode == adminv1.AccessMode_ACCESS_MODE_ENFORCE || mode == adminv1.AccessMode_ACCESS_MODE_OPEN && listed && g.options.Identifies
+}
+
+// WouldEnforce is Enforces for a table that has not been stored yet.
+func (g *Gate) WouldEnforce(source *adminv1.AccessTable, c *Caller) bool {
+	return g.binds(source.GetMode(), userNames(source)[c.name])
 }
 
 // Key says why a caller may not read or write a stored key; nil: they may.

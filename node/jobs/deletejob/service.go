@@ -97,7 +97,7 @@ func (s Service) forwardOne(ctx context.Context, call *peerv1.DeleteJobCall) (*a
 func (s Service) forward(ctx context.Context, call *peerv1.DeleteJobCall) (*adminv1.ListDeleteJobsResponse, error) {
 	caller := access.From(ctx)
 	call.ClusterId, call.User = s.Leaders.Map().ClusterID(), caller.Name()
-	call.Operator = s.Gate.IsOperator(caller) || s.Gate.Held() != nil && !s.Gate.Enforces()
+	call.Operator = s.Gate.IsOperator(caller) || s.Gate.Held() != nil && !s.Gate.Enforces(caller)
 	var found *adminv1.ListDeleteJobsResponse
 	err := s.Leaders.call(ctx, shardmap.SystemArc.From, leaderTimeout(ctx), func(ctx context.Context, leader peerv1.DeleteJobsClient) (err error) {
 		found, err = leader.Coordinate(ctx, call)

@@ -243,7 +243,7 @@ func TestRightsAreThereAfterARestart(t *testing.T) {
 }
 
 // A cluster gets from open to enforced rights under load: who has the rights notices nothing, and
-// who lacks them is served, and counted, until the last step.
+// who lacks them is served until the last step: first as a stranger, and then counted as a user.
 func TestRightsAreTurnedOnUnderLoad(t *testing.T) {
 	dir := testcert.Dir(t, nodetest.Hosts, []string{"root", "both", "other"})
 	synctest.Test(t, func(t *testing.T) {
@@ -264,8 +264,11 @@ func TestRightsAreTurnedOnUnderLoad(t *testing.T) {
 			{adminv1.AccessMode_ACCESS_MODE_REPORT, false, true},
 			{adminv1.AccessMode_ACCESS_MODE_ENFORCE, true, true},
 		} {
-			table.Mode = step.mode
-			c.SetAccess(t, dir, table)
+			next := &adminv1.AccessTable{Mode: step.mode, Roles: table.Roles, Users: slices.Clone(table.Users)}
+			if step.mode == adminv1.AccessMode_ACCESS_MODE_OPEN { // it would hold a listed user to its roles
+				next.Users = slices.DeleteFunc(next.Users, func(u *adminv1.AccessUser) bool { return u.GetName() == "other" })
+			}
+			c.SetAccess(t, dir, next)
 			if load == nil {
 				load = startWriter(t, c, "a/load", both, 2*time.Millisecond)
 			}

@@ -26,9 +26,12 @@ that was formed with certificates. To enforce them in an existing cluster, witho
   kvctl access show         list those requests; grant permissions with kvctl role and kvctl user
   kvctl access enforce      start denying them
 
+In the mode open, nodes that require certificates hold the users of kvctl user list to their roles,
+and allow everything to all others. Nodes without certificates allow everything to everybody.
+
 The user root, whose certificate kvctl cert create issues, always has all permissions.`},
 		accessShowCommand(env),
-		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_OPEN, "open", "Allow every request from any client that the nodes admit"),
+		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_OPEN, "open", "Give all permissions to admitted clients that are not listed as users"),
 		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_REPORT, "report", "Count and log requests that lack permission, but allow them"),
 		accessModeCommand(env, adminv1.AccessMode_ACCESS_MODE_ENFORCE, "enforce", "Deny requests that lack permission"))
 }

@@ -13,7 +13,7 @@ import (
 
 // ModeWords describes each access mode.
 var ModeWords = map[adminv1.AccessMode]string{
-	adminv1.AccessMode_ACCESS_MODE_OPEN:    "open: every admitted client has all permissions",
+	adminv1.AccessMode_ACCESS_MODE_OPEN:    "open: roles limit only listed users, and only on nodes that require certificates",
 	adminv1.AccessMode_ACCESS_MODE_REPORT:  "report: requests that lack permission are counted but allowed",
 	adminv1.AccessMode_ACCESS_MODE_ENFORCE: "enforce: requests that lack permission are denied",
 }
