@@ -74,6 +74,7 @@ func (n *Node) buildMembership(s *services, seeds *membership.Seeds, etcdAddress
 	users := &auth.AccessService{
 		Self: n.self, Dir: n.dir, Maps: n.maps, Guard: n.guard, Table: n.table, Pool: n.pool, Logger: n.log,
 		Catalog: n.replicas.Catalog, Poll: cluster.Poll,
+		OtherNamespaces: func(ctx context.Context) (bool, error) { return n.ports.Namespaces().HasOthers(ctx) },
 	}
 	s.admin = adminService{Agent: n.agent, Registrar: registrar, AccessService: users, Collector: cluster}
 	s.peer = peerService{

@@ -13,6 +13,9 @@ const Namespaces = Count
 // DefaultNamespace serves the clients whose identity selects no other.
 const DefaultNamespace = "default"
 
+// NoNamespace is the namespace of a user who reaches none. It is not a valid name.
+const NoNamespace = "-"
+
 var namespaceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // CheckNamespace says why a text cannot be the name of a namespace.

@@ -9,6 +9,8 @@ var (
 
 	RemovedNamespaces = row(10, "continuing the revisions of a namespace that is created again", "develop/etcd.md")
 
+	UsersWithoutNamespace = row(10, "users who reach no etcd namespace", "develop/etcd.md")
+
 	NamespaceQuota = row(10, "storing the setting namespace-quota", "develop/etcd.md")
 
 	SwitchedRequests = row(10, "recognizing a retry after a planned switch to a standby", "operate/disaster-recovery.md")

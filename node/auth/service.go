@@ -35,6 +35,8 @@ type AccessService struct {
 	Logger  *slog.Logger
 	Catalog func() (catalog.Catalog, bool) // the local replica of the system shard, if any
 	Poll    func(context.Context, []shardmap.Node) []peers.Status
+	// OtherNamespaces reports whether the cluster has an etcd namespace other than the default one.
+	OtherNamespaces func(context.Context) (bool, error)
 }
 
 // OfferAccess implements peerv1.PeerServer.
@@ -104,7 +106,10 @@ func (s *AccessService) SetAccess(ctx context.Context, req *adminv1.SetAccessReq
 		if err != nil {
 			return nil, err
 		}
-		if err := checkLockout(ctx, table); err != nil {
+		if err := s.requireNamespaces(ctx, was, table); err != nil {
+			return nil, err
+		}
+		if err := s.checkLockout(ctx, table); err != nil {
 			return nil, err
 		}
 		if err := s.Guard.auditAccessChange(ctx, was, table); err != nil {
@@ -166,12 +171,9 @@ func (s *AccessService) checkAccess(ctx context.Context, table *adminv1.AccessTa
 	return nil
 }
 
-// checkLockout refuses an enforced table that would lock out who writes it.
-func checkLockout(ctx context.Context, table *adminv1.AccessTable) error {
-	if table.GetMode() != adminv1.AccessMode_ACCESS_MODE_ENFORCE {
-		return nil
-	}
-	if caller := access.From(ctx); !access.May(table, caller, access.Grant) {
+// checkLockout refuses a table that would lock out who writes it.
+func (s *AccessService) checkLockout(ctx context.Context, table *adminv1.AccessTable) error {
+	if caller := access.From(ctx); s.Guard.o.Gate.WouldEnforce(table, caller) && !access.May(table, caller, access.Grant) {
 		return kverr.New(kverr.Conflict, "this change would lock you out, because %s would lack the grant permission: use the certificate of %s (kvctl --certs certs/%s)",
 			called(caller), access.Root, access.Root)
 	}

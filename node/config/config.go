@@ -44,6 +44,8 @@ type Config struct {
 	RedisSentinelListen, AdvertiseRedisSentinel string
 	// EtcdListen is the port for etcd's protocol, and AdvertiseEtcd is where clients reach it.
 	EtcdListen, AdvertiseEtcd string
+	// NamespaceQuota is the quota of a new etcd namespace; 0 means none.
+	NamespaceQuota int64
 	// RedisSentinelNames are listed by SENTINEL MASTERS, besides mymaster.
 	RedisSentinelNames []string
 	// HTTPAllowedHosts are host names that the HTTP API and the admin listener accept in addition to the node's own.
@@ -266,6 +268,9 @@ func (c *Config) problems() []string {
 	}
 	if c.HistoryBytes != 0 {
 		f.bytes("--history-bytes", c.HistoryBytes, 1<<20, 1<<50)
+	}
+	if c.NamespaceQuota != 0 {
+		f.bytes("--"+NamespaceQuota, c.NamespaceQuota, 1<<20, 1<<50)
 	}
 	if c.SplitBytes != 0 && c.SplitBytes != Auto {
 		f.bytes("--split-bytes", c.SplitBytes, 8<<20, 1<<50)

@@ -48,8 +48,8 @@ func TestDefaults(t *testing.T) {
 	}
 	want := &Config{
 		Name: "host1", DataDir: "ringfort-data", Listen: "127.0.0.1:7401", GossipListen: "127.0.0.1:7501",
-		AdminListen: "127.0.0.1:7481",
-		LogLevel:    slog.LevelInfo, LogFormat: "text", ElectionTimeout: 500 * time.Millisecond,
+		AdminListen: "127.0.0.1:7481", NamespaceQuota: 2 << 30,
+		LogLevel: slog.LevelInfo, LogFormat: "text", ElectionTimeout: 500 * time.Millisecond,
 		DiskStallTimeout: 2 * time.Second, DiskExitTimeout: 15 * time.Second,
 		MaxKeyBytes: 4096, MaxValueBytes: 1 << 20, MaxClientMemory: 512 << 20, CacheSize: 128 << 20, StopTimeout: 10 * time.Second, EntriesInFlight: 1,
 		MaxLogBytes: Auto, LogBytesPerShard: 16 << 20, MaxRetainedLogBytes: 64 << 30, FlushInterval: Auto, SnapshotRate: Auto, SplitBytes: Auto, SplitLoad: Auto, HistoryKeep: 24 * time.Hour, VerifyInterval: 24 * time.Hour, VerifyRate: Auto, SlowRequestThreshold: 100 * time.Millisecond, RepairAfter: 5 * time.Minute, Balance: true, AvoidSlowNodes: true,

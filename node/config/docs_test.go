@@ -28,7 +28,7 @@ var topics = []struct{ title, intro, names string }{
 		"HTTP API, Redis and etcd ports", "These ports are disabled by default. They use TLS if the node does, and on a non-loopback " +
 			"address they require `--certs` or `--insecure`.",
 		"http-listen advertise-http http-allowed-hosts http-allowed-origins redis-listen advertise-redis redis-parallel-pipelines redis-parallel-users notify-keyspace-events redis-cluster-listen advertise-redis-cluster " +
-			"redis-divide-deletes redis-hide-sentinel redis-sentinel-listen advertise-redis-sentinel redis-sentinel-names etcd-listen advertise-etcd",
+			"redis-divide-deletes redis-hide-sentinel redis-sentinel-listen advertise-redis-sentinel redis-sentinel-names etcd-listen advertise-etcd namespace-quota",
 	},
 	{
 		"TLS and auditing", "See [Security](../operate/security.md) and [Access control](../operate/access.md).",

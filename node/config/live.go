@@ -84,6 +84,14 @@ func (c *Config) Override(cluster map[string]string) (*Config, error) {
 // Normalize validates the value of a cluster setting and returns it as Live would show it.
 func Normalize(name, value string) (string, error) { return new(Config).setLive(name, value) }
 
+// CheckStorable returns an error if some nodes of a cluster at the given version would not know a setting.
+func CheckStorable(name string, clusterVersion int) error {
+	if name == NamespaceQuota {
+		return feature.NamespaceQuota.Require(clusterVersion)
+	}
+	return nil
+}
+
 // CheckLiveName returns an error unless name is that of a live setting.
 func CheckLiveName(name string) error {
 	_, err := findLive(name)

@@ -31,6 +31,9 @@ type setting struct {
 	autoSize func(memory uint64) uint64
 }
 
+// NamespaceQuota is the name of the setting for Config.NamespaceQuota.
+const NamespaceQuota = "namespace-quota"
+
 // envPrefix is what every variable starts with.
 const envPrefix = "RINGFORT_NODE_"
 
@@ -137,6 +140,11 @@ var settings = []setting{
 		help: "Address at which clients reach --etcd-listen, which etcd's member list shows. Set it if a proxy or a port mapping " +
 			"lies between the clients and the node.",
 		set: text(func(c *Config) *string { return &c.AdvertiseEtcd })},
+	{name: NamespaceQuota, value: "SIZE", def: "2GiB",
+		help: "Quota of a new etcd namespace, unless its creator names one. 0 means no quota. A change does not affect " +
+			"existing namespaces, whose quotas kvctl namespace limit changes.",
+		set:  size(func(c *Config) *int64 { return &c.NamespaceQuota }),
+		live: func(c *Config) any { return c.NamespaceQuota }},
 	{name: "redis-sentinel-names", value: "NAME,…", absent: "not set: none",
 		help: "Comma-separated master names that SENTINEL MASTERS lists besides mymaster. redis-py can use only listed names; " +
 			"most clients can use any. Give all nodes the same list.",

@@ -134,7 +134,7 @@ func New(o Options) (p *Ports, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.namespaces = namespaces.New(p.executor)
+	p.namespaces = namespaces.New(p.executor, func() int64 { return o.Settings.Current().NamespaceQuota })
 	p.leases = leasetimers.New(leasetimers.Options{
 		Map: o.Maps.Map, Groups: o.Groups, ForSlot: o.Replicas.ForSlot, NotPrimary: o.Guard.NotPrimary, Clock: o.Clock.Boot, Logger: o.Logger,
 	})

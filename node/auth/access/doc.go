@@ -17,6 +17,10 @@
 //     enforced, the same holds for a user who is not in the table.
 //   - A6 A certificate that was issued before its user was deleted never has the permissions of a
 //     later user of that name.
+//   - A7 Once the cluster has an etcd namespace other than the default one, no user gains a namespace
+//     that has not been named for it.
+//   - A8 On a node that requires credentials, a user has only the permissions of its roles, except in
+//     the mode report.
 //
 // # Goroutines and locks
 //

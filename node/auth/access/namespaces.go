@@ -35,6 +35,8 @@ func (g *Gate) Namespace(c *Caller) (string, error) {
 		return "", errInvalidToken
 	case t.users[c.name] == nil:
 		return database.DefaultNamespace, nil
+	case t.users[c.name].namespace == database.NoNamespace:
+		return "", kverr.New(kverr.Conflict, "user %s has no etcd namespace: choose one with kvctl user set %[1]s --namespace NAMESPACE", c.name)
 	}
 	return cmp.Or(t.users[c.name].namespace, database.DefaultNamespace), nil
 }
@@ -48,8 +50,15 @@ func (g *Gate) InNamespace(c *Caller, namespace string) error {
 	if err == nil && now != namespace {
 		return kverr.New(kverr.Denied, "user %s has been moved from namespace %s to %s: restart its client", c.name, namespace, now)
 	}
+	// This is not a matter for the login, because clients ask for the members before they authenticate.
+	if t := g.table.Load(); err == nil && t != nil && t.defaultIsTaken && !c.mayAll() && t.users[c.name] == nil {
+		return errDefaultIsTaken
+	}
 	return err
 }
+
+var errDefaultIsTaken = kverr.New(kverr.Conflict, "this client reaches no etcd namespace, because default has been assigned to a user: "+
+	"log in as a user who has a namespace (kvctl user set NAME --namespace NAMESPACE), with its token as the password")
 
 // NamespaceKeys says why a caller may not read or write keys of its namespace, or returns nil. As in etcd, an
 // empty end stands for the key alone, and a zero byte for all keys from it on.

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -31,6 +30,8 @@ type table struct {
 	users   map[string]*grants
 	deleted map[string]time.Time // when each name was last deleted
 	tokens  bool                 // somebody has one
+	// defaultIsTaken says that the default namespace belongs to one of several tenants, who has to log in.
+	defaultIsTaken bool
 }
 
 // grants are what one user may do.
@@ -51,6 +52,7 @@ func newTable(source *adminv1.AccessTable, version uint64) (*table, error) {
 		roles[role.GetName()] = role
 	}
 	t := &table{source: source, version: version, mode: source.GetMode(), users: make(map[string]*grants)}
+	t.defaultIsTaken = assigns(source, database.DefaultNamespace) && assignsOthers(source)
 	t.deleted = make(map[string]time.Time)
 	for _, user := range source.GetDeletedUsers() {
 		t.deleted[user.GetName()] = time.UnixMicro(int64(user.GetDeletedUs()))
@@ -114,8 +116,10 @@ func Validate(t *adminv1.AccessTable) error {
 		if err := userlimit.Validate(user); err != nil {
 			return err
 		}
-		if err := database.CheckNamespace(cmp.Or(user.GetNamespace(), database.DefaultNamespace)); err != nil {
-			return invalid("user %s: %v", name, err)
+		if namespace := user.GetNamespace(); namespace != "" && namespace != database.NoNamespace {
+			if err := database.CheckNamespace(namespace); err != nil {
+				return invalid("user %s: %v", name, err)
+			}
 		}
 		if len(user.GetTokens()) > maxTokens {
 			return invalid("user %s has %d tokens; the limit is %d", name, len(user.GetTokens()), maxTokens)

@@ -72,8 +72,10 @@ func (t *task) checkSetting(name, value string) error {
 	if name == shardmap.BackupKeysSetting {
 		return backup.CheckPublicKey(value)
 	}
-	_, err := config.Normalize(name, value)
-	return err
+	if _, err := config.Normalize(name, value); err != nil {
+		return err
+	}
+	return config.CheckStorable(name, t.o.Map().Level())
 }
 
 // announce writes the notice of a promotion, if one is due.

@@ -59,6 +59,13 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 	if err != nil {
 		return nil, err
 	}
+	m, err := system.Map(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := config.CheckStorable(req.GetName(), m.Level()); err != nil && value != "" {
+		return nil, err
+	}
 	if turnsHistoryOff(req.GetName(), value) { // first, so that every map with the setting has the purge
 		if _, err := s.PurgeChanges(ctx, false); err != nil {
 			return nil, err
@@ -75,8 +82,7 @@ func (s Service) SetSetting(ctx context.Context, req *adminv1.SetSettingRequest)
 		}
 		s.Controller.RecordEvent(context.WithoutCancel(ctx), system, &adminv1.Event{Kind: catalog.EventSetting, Detail: detail})
 	}
-	m, err := system.AppliedMap()
-	if err == nil {
+	if m, err = system.AppliedMap(); err == nil {
 		err = system.Publish(ctx)
 	}
 	if err != nil {

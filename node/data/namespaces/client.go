@@ -3,6 +3,7 @@ package namespaces
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -10,6 +11,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/database"
@@ -23,17 +25,21 @@ import (
 // Executor runs operations anywhere in the cluster, as *executor.Executor does.
 type Executor interface {
 	Do(context.Context, []*kvv1.Operation, executor.Mode) []*kvv1.Answer
+	ScanStored(context.Context, client.Keys, ...client.ScanOption) iter.Seq2[client.Item, error]
 	Map() *shardmap.Map
 }
 
 // Client reaches all namespaces. It is safe for concurrent use.
 type Client struct {
 	executor Executor
+	quota    func() int64
 	// turns let one step of a namespace be in flight. The steps of many waiting writers would otherwise
 	// share a log entry, and stall the shard. Namespaces may share a turn.
 	turns [64]chan struct{}
 	// locals has a *local for each name that has been used.
 	locals sync.Map
+	// lastOther names a namespace other than the default one that has existed.
+	lastOther atomic.Pointer[string]
 }
 
 // local is what this node keeps for one namespace.
@@ -51,9 +57,9 @@ func (n Namespace) local() *local {
 	return known.(*local)
 }
 
-// New returns a client.
-func New(e Executor) *Client {
-	c := &Client{executor: e}
+// New returns a client. The function returns the quota of a new namespace.
+func New(e Executor, quota func() int64) *Client {
+	c := &Client{executor: e, quota: quota}
 	for i := range c.turns {
 		c.turns[i] = make(chan struct{}, 1)
 	}
@@ -70,6 +76,8 @@ type Namespace struct {
 	Serializable bool
 	// Spread lets a follower on this node answer a linearizable read, after it has asked its leader.
 	Spread bool
+	// Strict treats an absent default namespace like any other.
+	Strict bool
 	// Memory, if set, is charged with the responses. Reads that it has no room for are refused.
 	Memory *clientmem.Account
 }
@@ -85,15 +93,18 @@ func (n Namespace) Name() string { return n.name }
 // Key returns the stored key of the namespace, which must not be changed.
 func (n Namespace) Key() []byte { return n.key }
 
-// Do runs one request. It waits while the namespace is unready, and creates the default namespace for
-// its first write.
+// Do runs one request. It waits while the namespace is unready. The first write to a cluster without
+// namespaces creates the default one.
 func (n Namespace) Do(ctx context.Context, r mvcc.Request) (mvcc.Response, error) {
 	for {
 		res, err := n.send(ctx, r)
 		switch {
 		case errors.Is(err, mvcc.ErrUnready):
 			err = n.finish(ctx)
-		case errors.Is(err, mvcc.ErrNoNamespace) && n.name == database.DefaultNamespace && !n.mayBeLost():
+		case errors.Is(err, mvcc.ErrNoNamespace) && n.name == database.DefaultNamespace && !n.Strict:
+			if err := n.checkImplied(ctx, err); err != nil {
+				return mvcc.Response{}, err
+			}
 			if r.Effect() == mvcc.Reads { // a health check must not keep a restore out of a new cluster
 				return mvcc.ReadEmpty(r)
 			}
@@ -105,14 +116,6 @@ func (n Namespace) Do(ctx context.Context, r mvcc.Request) (mvcc.Response, error
 			return mvcc.Response{}, err
 		}
 	}
-}
-
-func (n Namespace) create(ctx context.Context) error {
-	_, err := n.send(ctx, &mvcc.Create{})
-	if errors.Is(err, mvcc.ErrNamespaceExists) {
-		return nil
-	}
-	return err
 }
 
 // finish takes steps until the namespace is ready.

@@ -18,6 +18,8 @@ import (
 
 // stalledShard counts the commands that reach it, and answers none until it is resumed.
 type stalledShard struct {
+	Executor // no test scans
+
 	arrived atomic.Int64
 	resumed chan struct{}
 	client  *Client
@@ -48,7 +50,7 @@ const flooders = 8
 func besideAFlood(t *testing.T, test func(*testing.T, *stalledShard)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stalledShard{resumed: make(chan struct{})}
-		s.client = New(s)
+		s.client = New(s, nil)
 		for range flooders {
 			s.start("busy", &mvcc.Put{Key: []byte("k"), Value: make([]byte, shareBytes)})
 		}

@@ -2,10 +2,12 @@ package namespaces
 
 import (
 	"context"
+	"iter"
 	"testing"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clientmem"
 	"github.com/ringfort/ringfort/internal/collection"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -25,6 +27,10 @@ func (s *scriptedShard) Do(context.Context, []*kvv1.Operation, executor.Mode) []
 
 func (*scriptedShard) Map() *shardmap.Map { return nil }
 
+func (*scriptedShard) ScanStored(context.Context, client.Keys, ...client.ScanOption) iter.Seq2[client.Item, error] {
+	panic("no test scans")
+}
+
 func answerOf(res mvcc.Response) *kvv1.Answer {
 	return &kvv1.Answer{Value: collection.Reply{Kind: collection.KindBulk, Text: res.Encode()}.Encode()}
 }
@@ -42,7 +48,7 @@ func TestADeletionThatHasBegunIsNotRefusedForMemory(t *testing.T) {
 		answerOf(mvcc.Response{Revision: 7}),
 	}
 	pool := clientmem.NewPool(1<<20, func() error { return full })
-	n := New(&shard).Open("n")
+	n := New(&shard, nil).Open("n")
 	n.Memory = pool.NewWorkAccount()
 	res, err := n.Delete(t.Context(), &mvcc.Delete{Span: mvcc.Everything, PrevKV: true})
 	if err != nil || res.Revision != 7 || len(res.KVs) != 1 || len(shard) != 0 {

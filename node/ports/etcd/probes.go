@@ -51,7 +51,9 @@ func serveVersion(w http.ResponseWriter, _ *http.Request) {
 // probeLogin stands for the node itself, in the default namespace.
 func (s *Server) probeLogin() *login {
 	values := executor.Identified(access.With(context.Background(), access.Node()))
-	return &login{values: values, session: s.newSession(database.DefaultNamespace)}
+	l := &login{values: values, session: s.newSession(database.DefaultNamespace)}
+	l.session.Strict = true // otherwise a probe could ask all shards for their namespaces
+	return l
 }
 
 // probe examines the namespace of a caller with a certificate, and otherwise the default one.

@@ -30,8 +30,9 @@ func (s *Service) ImportNamespace(ctx context.Context, req *adminv1.ImportNamesp
 	return &adminv1.ImportNamespaceResponse{Response: res.Encode()}, nil
 }
 
-// discardImport removes what an unfinished import has left, and returns the limits that the namespace had.
-// The removal depends on the version, so it spares a namespace whose import has finished meanwhile.
+// discardImport removes what an unfinished import has left, and returns the limits that the namespace had,
+// or those of a new one. The removal depends on the version, so it spares a namespace whose import has
+// finished meanwhile.
 func (s *Service) discardImport(ctx context.Context, name string) (mvcc.Limits, error) {
 	status := collection.NamespaceCommand(&mvcc.Status{}).Encode()
 	answer, err := s.onKey(ctx, name, &kvv1.Operation{Kind: kvv1.OperationKind_OPERATION_KIND_GET, Value: status})
@@ -40,7 +41,7 @@ func (s *Service) discardImport(ctx context.Context, name string) (mvcc.Limits, 
 	}
 	res, err := collection.NamespaceResponse(answer.GetValue())
 	if err != nil { // there is no namespace
-		return mvcc.Limits{}, nil
+		return s.Namespaces.NewLimits(), nil
 	}
 	if !res.State.Importing {
 		return res.State.Limits, nil

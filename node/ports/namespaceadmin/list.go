@@ -97,14 +97,11 @@ func (s *Service) survivingNames(ctx context.Context) []string {
 
 // names returns the namespaces in a range of slots.
 func (s *Service) names(ctx context.Context, slots shardmap.Arc, opts ...client.ScanOption) (names []string, _ error) {
-	keys := client.Prefix(database.Namespaces.Prefix(nil)).InSlots(slots)
-	for item, err := range s.Executor.ScanStored(ctx, keys, append(opts, client.KeysOnly())...) {
+	for name, err := range s.Namespaces.Names(ctx, slots, opts...) {
 		if err != nil {
 			return nil, err
 		}
-		if name, ok := database.NamespaceOf(item.Key); ok {
-			names = append(names, name)
-		}
+		names = append(names, name)
 	}
 	return names, nil
 }

@@ -28,7 +28,7 @@ type Service struct {
 // CreateNamespace implements adminv1.NamespacesServer.
 func (s *Service) CreateNamespace(ctx context.Context, req *adminv1.CreateNamespaceRequest) (*adminv1.CreateNamespaceResponse, error) {
 	ctx = executor.Identified(ctx)
-	create := &mvcc.Create{ForImport: req.GetForImport()}
+	create := &mvcc.Create{Limits: s.Namespaces.NewLimits(), ForImport: req.GetForImport()}
 	err := errors.Join(checkName(req.GetName()), checkLimits(req.GetLimits()))
 	if err == nil && create.ForImport {
 		create.Limits, err = s.discardImport(ctx, req.GetName())
@@ -38,6 +38,9 @@ func (s *Service) CreateNamespace(ctx context.Context, req *adminv1.CreateNamesp
 	}
 	create.Limits = withLimits(create.Limits, req.GetLimits())
 	res, err := s.do(ctx, req.GetName(), create)
+	if err == nil && res.State.Limits != create.Limits { // an import without any limit has inherited some
+		res, err = s.do(ctx, req.GetName(), &mvcc.SetLimits{Limits: create.Limits})
+	}
 	if err != nil {
 		return nil, err
 	}

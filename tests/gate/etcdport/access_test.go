@@ -48,6 +48,16 @@ type secured struct {
 func withSecured(t *testing.T, test func(*testing.T, secured)) { withSecuredNodes(t, 1, test) }
 
 func withSecuredNodes(t *testing.T, nodes int, test func(*testing.T, secured)) {
+	withSecuredUsers(t, nodes, func(t *testing.T, c secured) {
+		createNamespaces(t, c.Cluster, "default", "own")
+		c.Access.Users[0].Namespace = "own"
+		c.StoreAccess()
+		test(t, c)
+	})
+}
+
+// withSecuredUsers has the users, but no namespace yet.
+func withSecuredUsers(t *testing.T, nodes int, test func(*testing.T, secured)) {
 	var numbered []database.Number
 	for db := range database.Count {
 		numbered = append(numbered, db)
@@ -56,9 +66,6 @@ func withSecuredNodes(t *testing.T, nodes int, test func(*testing.T, secured)) {
 		o := nodetest.Options{Nodes: nodes, Shards: 1, Configure: func(_ int, c *config.Config) { c.EtcdListen = addressOf(c.Name) }}
 		c := nodetest.StartSecure(t, o,
 			accessRole("tenant", "", database.Namespaces), accessRole("limited", "a/", database.Namespaces), accessRole("native", "", numbered...))
-		must(adminv1.NewNamespacesClient(grpcPortOf(t, c)).CreateNamespace(t.Context(), &adminv1.CreateNamespaceRequest{Name: "own"}))
-		c.Access.Users[0].Namespace = "own"
-		c.StoreAccess()
 		test(t, secured{c, t})
 	})
 }
@@ -235,7 +242,7 @@ func TestWithoutTLSOnlyAValidTokenSelectsANamespace(t *testing.T) {
 		_, err := pb.NewAuthClient(kv.conn).Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "tenant", Password: token})
 		expectStatus(t, "a token that the node does not know", err, rpctypes.ErrGRPCAuthFailed)
 
-		must(adminv1.NewNamespacesClient(grpcPortOf(t, c)).CreateNamespace(t.Context(), &adminv1.CreateNamespaceRequest{Name: "own"}))
+		createNamespaces(t, c, "default", "own")
 		c.Access = &adminv1.AccessTable{Users: []*adminv1.AccessUser{{Name: "tenant", Namespace: "own", Tokens: []*adminv1.AccessToken{{Sha256: sum}}}}}
 		c.StoreAccess()
 		must(kv.Put(withMetadata(t, "token", token), &pb.PutRequest{Key: []byte("k")}))

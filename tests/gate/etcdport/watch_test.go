@@ -159,13 +159,14 @@ func TestEW5_RemovingANamespaceCancelsItsWatchers(t *testing.T) {
 		admin := c.Conn(0)
 		defer admin.Close()
 		must(adminv1.NewNamespacesClient(admin).RemoveNamespace(t.Context(), &adminv1.RemoveNamespaceRequest{Name: database.DefaultNamespace}))
+		createNamespaces(t, c, database.DefaultNamespace)
 		for range 3 {
 			user.put(t, "k", "new")
 		}
 		if res := must(s.Recv()); !res.Canceled || res.CompactRevision <= revision+1 || res.CancelReason == "" {
 			t.Errorf("the watcher gets %v", res)
 		}
-		s.watchAll(4)
-		s.expect("k=new@4")
+		s.watchAll(8)
+		s.expect("k=new@8")
 	})
 }

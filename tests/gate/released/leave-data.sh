@@ -60,19 +60,20 @@ pair() { # KEY VALUE as fields of a request, with the escapes of printf
   printf '"key":"%s","value":"%s"' "$(printf %b "$1" | base64)" "$(printf %b "$2" | base64)"
 }
 
-in_namespaces() { # METHOD JSON, as the user without a namespace and as the one that has one
+in_namespaces() { # METHOD JSON, as the user of default and as that of shop
   etcd unassigned "$@"
   etcd assigned "$@"
 }
 
 etcd_users() {
   kvctl role set tenant --databases etcd --read-all --write-all
-  kvctl user set unassigned --roles tenant
+  kvctl user set unassigned --roles tenant --namespace default
   kvctl user set assigned --roles tenant --namespace shop
   for user in unassigned assigned; do "$bin/kvctl" user token $user >"$work/$cluster.$user.token"; done
 }
 
 namespaces() { # version9_test.go knows these revisions.
+  kvctl namespace create default --quota 0
   kvctl namespace create shop --quota 1GiB --retain-revisions 10000 --retain-for 800000h
   etcd_users
   for color in red green blue; do in_namespaces kv/put "{$(pair color $color)}"; done

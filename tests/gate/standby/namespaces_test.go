@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/mvcc"
 	"github.com/ringfort/ringfort/node/nodetest"
 )
@@ -28,6 +29,7 @@ func (p *pair) failBack() *site {
 func TestNS4_EachPromotionRaisesTheRevisionsButACanceledDemotionDoesNot(t *testing.T) {
 	inPair(t, func(p *pair) {
 		busy, idle := p.a.etcd("default"), p.a.etcd("idle")
+		busy.Must(&mvcc.Create{})
 		idle.Must(&mvcc.Create{})
 		idle.Put("k", "v")
 		busy.Must(&mvcc.Grant{ID: 7, TTL: 86400})
@@ -55,5 +57,18 @@ func TestNS4_EachPromotionRaisesTheRevisionsButACanceledDemotionDoesNot(t *testi
 		back := p.failBack()
 		back.etcd("default").WantRaised(want, seen)
 		back.etcd("idle").WantRaised(wantIdle, seenIdle)
+	})
+}
+
+func TestNS7_AStandbyRemembersTheNamespacesThatItSawRemoved(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.a.etcd("default").Put("k", "old")
+		p.connect()
+		seen := p.a.etcd("default").Put("k", "last")
+		p.must(errorOf(p.a.kv().Delete(p.Context(), string(database.NamespaceKey("default")))))
+		p.must(p.demote(&adminv1.DemoteRequest{}))
+		p.must(errorOf(p.promote(&adminv1.PromoteRequest{})))
+		p.b.etcd("default").Must(&mvcc.Create{})
+		p.b.etcd("default").WantRaised(nodetest.NamespaceContents{}, seen)
 	})
 }

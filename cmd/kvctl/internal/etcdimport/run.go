@@ -82,22 +82,50 @@ func (c *copier) revision() int64 { return c.history.next - 1 }
 
 func (c *copier) run(ctx context.Context, r *Result) (err error) {
 	defer c.history.close()
-	if err := c.target.create(ctx, c.Limits); err != nil {
+	if err := c.create(ctx, r); err != nil {
 		return err
 	}
-	r.Created = true
 	if err := c.copyOldest(ctx); err != nil {
 		return err
 	}
 	if err := c.converge(ctx); err != nil {
 		return err
 	}
-	if err := c.target.open(ctx, c.revision(), c.compacted); err != nil {
+	opened, err := c.target.open(ctx, c.revision(), c.compacted)
+	if err != nil {
 		return err
 	}
-	*r = Result{Created: true, Opened: true, Revision: c.revision(), Compacted: max(c.compacted, 0), Keys: c.keys, Leases: len(c.leases)}
+	if opened.Compacted > max(c.compacted, 0) {
+		c.Progress.Note("a removed namespace had this name, so the revisions before %d are compacted; the source is at %d", opened.Compacted, c.revision())
+	}
+	*r = Result{Created: true, Opened: true, Revision: opened.Revision, Compacted: max(opened.Compacted, 0), Keys: c.keys, Leases: len(c.leases)}
 	r.Behind, err = c.behind(ctx)
 	return err
+}
+
+// create raises the quota that the cluster gives a new namespace if the source needs more. It leaves a quota
+// alone that somebody has chosen.
+func (c *copier) create(ctx context.Context, r *Result) error {
+	existed, err := c.target.exists(ctx)
+	if err != nil {
+		return err
+	}
+	quota, err := c.target.create(ctx, c.Limits)
+	if err != nil {
+		return err
+	}
+	r.Created = true
+	if existed || quota == 0 || c.Limits != nil && c.Limits.MaxBytes != nil {
+		return nil
+	}
+	needed, err := c.source.neededQuota(ctx)
+	if err != nil { // etcd may tell its size only to root
+		c.Progress.Note("the size of the source is unknown, so the namespace has the cluster's quota for new ones: %v", err)
+	}
+	if needed <= quota {
+		return nil
+	}
+	return c.target.setQuota(ctx, needed)
 }
 
 // copyOldest copies the oldest revision that the source can read, and perhaps some later events.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -115,6 +116,17 @@ func (s *source) revision(ctx context.Context) (revision int64, err error) {
 		return err
 	})
 	return revision, err
+}
+
+// neededQuota returns the quota that the source has, or more if that leaves little room. Older versions of etcd
+// report only their size.
+func (s *source) neededQuota(ctx context.Context) (quota int64, err error) {
+	err = s.call(ctx, func(ctx context.Context) error {
+		res, err := pb.NewMaintenanceClient(s.client.ActiveConnection()).Status(ctx, &pb.StatusRequest{})
+		quota = max(res.GetDbSizeQuota(), 2*res.GetDbSize())
+		return err
+	})
+	return quota, err
 }
 
 // etcd limits a page only by its keys, and counts all remaining keys for each. Pages therefore grow while

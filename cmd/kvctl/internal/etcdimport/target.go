@@ -76,10 +76,28 @@ func (t *target) doAll(ctx context.Context, requests []mvcc.Request) error {
 	return nil
 }
 
-// create makes the namespace, or empties one whose import is unfinished.
-func (t *target) create(ctx context.Context, limits *adminv1.NamespaceLimits) error {
+func (t *target) exists(ctx context.Context) (found bool, err error) {
+	err = t.call(ctx, func(ctx context.Context, conn admin.Conn) error {
+		all, err := conn.ListNamespaces(ctx, &adminv1.ListNamespacesRequest{})
+		found = slices.ContainsFunc(all.GetNamespaces(), func(n *adminv1.Namespace) bool { return n.GetName() == t.name })
+		return err
+	})
+	return found, err
+}
+
+// create makes the namespace, or empties one whose import is unfinished, and returns its quota.
+func (t *target) create(ctx context.Context, limits *adminv1.NamespaceLimits) (quota int64, err error) {
+	err = t.call(ctx, func(ctx context.Context, conn admin.Conn) error {
+		created, err := conn.CreateNamespace(ctx, &adminv1.CreateNamespaceRequest{Name: t.name, Limits: limits, ForImport: true})
+		quota = created.GetNamespace().GetLimits().GetMaxBytes()
+		return err
+	})
+	return quota, err
+}
+
+func (t *target) setQuota(ctx context.Context, quota int64) error {
 	return t.call(ctx, func(ctx context.Context, conn admin.Conn) error {
-		_, err := conn.CreateNamespace(ctx, &adminv1.CreateNamespaceRequest{Name: t.name, Limits: limits, ForImport: true})
+		_, err := conn.LimitNamespace(ctx, &adminv1.LimitNamespaceRequest{Name: t.name, Limits: &adminv1.NamespaceLimits{MaxBytes: &quota}})
 		return err
 	})
 }
@@ -147,9 +165,11 @@ func (t *target) leases(ctx context.Context) (map[int64]int64, error) {
 }
 
 // open ends the import. It is sent once, because a repetition would be refused.
-func (t *target) open(ctx context.Context, revision, compacted int64) error {
-	return t.cluster.Endpoint(wire.MaybeSent).Within(t.timeout)(ctx, func(ctx context.Context, conn admin.Conn) error {
-		_, err := t.step(ctx, conn, &mvcc.FinishImport{Revision: revision, Compacted: compacted, Changes: t.sent})
+func (t *target) open(ctx context.Context, revision, compacted int64) (opened *mvcc.State, err error) {
+	err = t.cluster.Endpoint(wire.MaybeSent).Within(t.timeout)(ctx, func(ctx context.Context, conn admin.Conn) error {
+		res, err := t.step(ctx, conn, &mvcc.FinishImport{Revision: revision, Compacted: compacted, Changes: t.sent})
+		opened = res.State
 		return err
 	})
+	return opened, err
 }

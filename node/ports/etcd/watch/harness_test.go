@@ -71,6 +71,8 @@ func (r *records) Fail(err error)          { panic(err) }
 
 // world is a server, and a cluster with one namespace whose reads and changes can be delayed or lost.
 type world struct {
+	namespaces.Executor // no test scans
+
 	t         *testing.T
 	server    *Server
 	namespace namespaces.Namespace
@@ -92,7 +94,7 @@ func inWorld(t *testing.T, memory int64, test func(*world)) {
 		w := &world{t: t, state: mvcc.NewState(), records: records{values: map[string][]byte{}}, listeners: map[chan executor.KeyNotice]struct{}{}}
 		w.pool = clientmem.NewPool(memory, func() error { return kverr.New(kverr.Overloaded, "no memory") })
 		w.server = New(w)
-		w.namespace = namespaces.New(w).Open("n")
+		w.namespace = namespaces.New(w, nil).Open("n")
 		t.Cleanup(func() {
 			w.server.Wait()
 			if w.pool.InUse() != 0 || len(w.server.feeds) != 0 {

@@ -115,7 +115,7 @@ func userShowCommand(env *cmdenv.Env) *cobra.Command {
 -o json prints name, roles, disabled, tokens and limits. Each token has only its creation time. The
 limits are max_connections, max_watches, max_rate, max_bandwidth and max_memory, with 0 for none.
 The field is omitted for a user without any limit. A user with its own etcd namespace also has
-the field namespace.`,
+the field namespace, which is "-" for a user who reaches none.`,
 		Args: cmdline.Arguments("NAME"), Annotations: map[string]string{cmdline.NeedsTarget: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			held, err := accesstable.Get(cmd.Context(), env)
@@ -128,7 +128,9 @@ the field namespace.`,
 			}
 			text := fmt.Sprintf("name    %s\nstate   %s\nroles   %s\ntokens  %d\nlimits  %s",
 				u.GetName(), userState(u), cmp.Or(strings.Join(u.GetRoles(), ","), "none"), len(u.GetTokens()), accesstable.LimitsText(u.GetLimits()))
-			if u.GetNamespace() != "" {
+			if u.GetNamespace() == database.NoNamespace {
+				text += "\netcd    no namespace"
+			} else if u.GetNamespace() != "" {
 				text += "\netcd    namespace " + u.GetNamespace()
 			}
 			return env.Out.Result(userJSON(u), text)
@@ -147,7 +149,8 @@ func userSetCommand(env *cmdenv.Env) *cobra.Command {
 loses any role that is not listed.
 
 --namespace selects the namespace that the user reaches on the etcd port. A change ends the user's
-open etcd streams.
+open etcd streams. A new user has default as long as the cluster has no other namespace. After that
+it has none, and needs --namespace for a role with permissions in etcd.
 
 The --max flags limit what the user takes of each node, on all ports together. They apply at once,
 and a lower --max-connections closes the user's newest connections.
@@ -178,7 +181,7 @@ some nodes have not confirmed it; see kvctl user disable --help.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&roles, "roles", nil, "complete list of the user's roles")
-	cmd.Flags().StringVar(&namespace, "namespace", "", "etcd namespace of the user; a new user has default")
+	cmd.Flags().StringVar(&namespace, "namespace", "", "etcd namespace of the user")
 	accesstable.AddLimitFlags(cmd)
 	return cmd
 }
@@ -207,16 +210,16 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 			fewer = slices.ContainsFunc(user.GetRoles(), func(role string) bool { return !slices.Contains(c.roles, role) })
 			user.Roles = c.roles
 		}
-		if c.namespace != "" && c.namespace != namespaceOf(user) {
-			fewer = true // a node that is behind still lets the user into the old one
+		if c.namespace != "" {
+			fewer = fewer || c.namespace != namespaceOf(user) // a node that is behind still lets the user into the old one
 			user.Namespace = c.namespace
-			if c.namespace == database.DefaultNamespace {
-				user.Namespace = ""
-			}
 		}
 		c.limits.Apply(user)
 		return nil
 	})
+	if err == nil && c.namespace == database.DefaultNamespace {
+		env.Out.Note("while other users have other namespaces, etcd clients that do not log in as a user no longer reach default")
+	}
 	var has []string
 	if c.setRoles {
 		has = append(has, "the roles "+strings.Join(c.roles, ", "))

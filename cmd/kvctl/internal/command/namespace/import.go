@@ -28,6 +28,10 @@ func importCommand(env *cmdenv.Env) *cobra.Command {
 compaction, and its leases, whose TTLs start again. Users and roles are not copied. The source is only
 read. NAME must be new or never written. The command needs the permission to grant.
 
+Without --quota, a new namespace gets the largest of the cluster setting namespace-quota, the source's quota
+and twice the source's size. If NAME has been removed before, the revisions that it had are compacted, and
+the copy continues above them.
+
 The source stays in use while it is copied. Stop its writers when the command asks for that. Once the source
 has been unchanged for --quiet-for, the command compares all keys and leases, and opens the namespace.
 Then start the clients with their new endpoints.

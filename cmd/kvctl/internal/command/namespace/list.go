@@ -68,7 +68,7 @@ func printList(out *output.Printer, resp *adminv1.ListNamespacesResponse) error 
 	case len(rows) > 0:
 		return out.Table("NAME\tSTATE\tREVISION\tKEYS\tLEASES\tSIZE\tQUOTA\tRETAINS\tSHARD", rows)
 	case !resp.GetIncomplete():
-		out.Note("there are no namespaces; kvctl namespace create NAME adds one, and the first write of an etcd client adds default")
+		out.Note("there are no namespaces; kvctl namespace create NAME adds one, and in a new cluster the first write of an etcd client adds default")
 	}
 	return nil
 }

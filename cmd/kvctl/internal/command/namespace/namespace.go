@@ -65,7 +65,8 @@ func createCommand(env *cmdenv.Env) *cobra.Command {
 		Short:      "Create an empty namespace",
 		Long: `Create a namespace, which behaves like one etcd cluster. Clients reach it as a user that kvctl user set
 --namespace has assigned to it. NAME has up to 63 lowercase letters, digits, dots, hyphens and underscores.
-kvctl namespace limit --help explains the limits. The command needs the permission to grant.
+Without --quota, it has that of the cluster setting namespace-quota. kvctl namespace limit --help explains
+the limits. The command needs the permission to grant.
 
 -o json prints the namespace as kvctl namespace list does. Exit code 4 means that it already exists.`,
 		Example: "  kvctl namespace create patroni --quota 1GiB --retain-for 1h",
@@ -137,9 +138,10 @@ func removeCommand(env *cmdenv.Env) *cobra.Command {
 		Use:        "remove NAME",
 		SuggestFor: []string{"delete", "rm", "drop"},
 		Short:      "Delete a namespace with all its data",
-		Long: `Delete a namespace with its keys, revisions and leases. Stop its clients first: a new namespace with the
-same name begins at revision 1, and the next write creates default again. Users keep their assignment to
-the name. The command needs --yes and the permission to grant.
+		Long: `Delete a namespace with its keys, revisions and leases. Its clients get errors until it is created again,
+which also holds for default. A new namespace with the same name continues after the last revision, and has
+compacted all earlier ones. Users keep their assignment to the name. The command needs --yes and the
+permission to grant.
 
 -o json prints name. Exit code 3 means that there is no such namespace.`,
 		Example: "  kvctl namespace remove patroni --yes",

@@ -17,6 +17,7 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
 	"github.com/ringfort/ringfort/internal/kverr"
+	"github.com/ringfort/ringfort/internal/restoring"
 )
 
 // restoredAccess is what a restore did to users, roles and the access mode.
@@ -145,7 +146,8 @@ func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *
 	if err != nil {
 		return nil, err
 	}
-	behind, err := accesstable.Change(ctx, env, func(table *adminv1.AccessTable) error {
+	// The mark tells the nodes that these users are not new, so those without a namespace keep the default one.
+	behind, err := accesstable.Change(restoring.WithUsers(ctx), env, func(table *adminv1.AccessTable) error {
 		done = mergeAccess(table, saved)
 		return nil
 	})

@@ -122,7 +122,7 @@ func TestNS4_OneNamespaceIsRestoredAboveAllThatItReplaces(t *testing.T) {
 		other.WantRaised(want, seen)
 
 		seen = want.Revision
-		for range 2 { // nothing remains to tell of the earlier restore
+		for range 2 { // only the last head remains to tell of the earlier restore
 			s.kvctl("namespace", "remove", "app", "--yes")
 			restore(exit.OK, "--namespace", "app")
 			s.etcd("app").WantRaised(want, seen)
@@ -204,3 +204,24 @@ func TestANamespaceRoundTripsThroughExportsAndDumps(t *testing.T) {
 		to.etcd("app").WantRaised(want, seen)
 	})
 }
+
+func TestA7_RestoredUsersKeepTheirNamespaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		from.kvctl("role", "set", "tenant", "--databases", "etcd", "--read-all")
+		from.kvctl("user", "set", "early", "--roles", "tenant")
+		from.kvctl("namespace", "create", "postgres")
+		from.run(t.Context(), exit.Usage, "", "user", "set", "patroni", "--roles", "tenant")
+		from.kvctl("user", "set", "patroni", "--roles", "tenant", "--namespace", "postgres")
+		from.kvctl("user", "set", "named", "--roles", "tenant", "--namespace", "default")
+		from.kvctl("user", "set", "late", "--roles", "")
+		from.wantIn(from.kvctl("user", "show", "late"), "no namespace")
+		from.kvctl("backup", "create", "--to", dir)
+		to.kvctl("backup", "restore", "--from", dir)
+		if got, want := to.kvctl("user", "list"), from.kvctl("user", "list"); !slices.Equal(sortedLines(got), sortedLines(want)) {
+			t.Errorf("the restored users are\n%s\ninstead of\n%s", got, want)
+		}
+	})
+}
+
+func sortedLines(text string) []string { return slices.Sorted(strings.Lines(text)) }

@@ -236,3 +236,47 @@ func TestARepeatedBatchOfAnImportHasNoEffect(t *testing.T) {
 		m.wantEqualFrom(1)
 	})
 }
+
+func TestAnImportGetsTheQuotaOfItsSourceUnlessOneWasChosen(t *testing.T) {
+	withMove(t, func(t *testing.T, m move) {
+		m.put("k", 3)
+		m.expect(exit.OK, "settings set namespace-quota 2GiB")
+		operate(t, m.source).expect(exit.OK, "namespace limit default --quota 8GiB")
+		m.importUntil(t.Context(), "", exit.OK, "keys: 3")
+		m.expect(exit.OK, "namespace list", "8.0 GiB")
+
+		m.expect(exit.OK, "namespace remove default --yes")
+		m.expect(exit.OK, "namespace create default --quota 1GiB")
+		m.importUntil(t.Context(), "", exit.OK, "keys: 3")
+		m.expect(exit.OK, "namespace list", "1.0 GiB")
+	})
+}
+
+func TestNS7_AnImportContinuesAboveARemovedNamespace(t *testing.T) {
+	withMove(t, func(t *testing.T, m move) {
+		ctx := t.Context()
+		var seen int64
+		for range 5 {
+			seen = sure(m.to.Put(ctx, "old", "")).Header.Revision
+		}
+		m.expect(exit.OK, "namespace remove default --yes")
+		m.put("k", 3)
+		m.importUntil(ctx, "", exit.OK, "a removed namespace had this name")
+		if all := sure(m.to.Get(ctx, "", clientv3.WithPrefix())); all.Count != 3 || all.Header.Revision <= seen {
+			t.Errorf("the copy has %v after revision %d", all, seen)
+		}
+		if _, err := m.to.Get(ctx, "old", clientv3.WithRev(seen)); err == nil {
+			t.Error("the copy serves a revision of the removed namespace")
+		}
+		m.importUntil(ctx, "", exit.Conflict, "never replaces")
+
+		// After a rehearsal, the source is further ahead, and its clients continue where they were.
+		m.expect(exit.OK, "namespace remove default --yes")
+		var last int64
+		for range 20 {
+			last = m.put("k", 1)
+		}
+		m.importUntil(ctx, "", exit.OK, fmt.Sprint("at revision ", last))
+		m.wantEqualFrom(last - 5)
+	})
+}
