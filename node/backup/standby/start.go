@@ -97,7 +97,11 @@ func (t *task) start(ctx context.Context, location string) error {
 	t.ProbeSuffix = fmt.Sprintf("-%x", t.now().UnixMicro())
 	t.Schedules = nil
 	t.Shared = false
-	if err := t.chooseBackup(ctx); err != nil {
+	err := t.chooseBackup(ctx)
+	if err == nil && t.site.Role != shardmap.Standby {
+		err = t.checkLockout(ctx)
+	}
+	if err != nil {
 		return conflict("cannot follow %s: %s", location, summary(err))
 	}
 	t.AdvancedAt, t.Problem = t.now(), ""

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/cluster/backup/restores"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -137,17 +139,59 @@ func (t *task) setRole(ctx context.Context, role shardmap.SiteRole) error {
 }
 
 // setAccess replaces the users and roles, unless another node has advanced and may have stored newer ones.
+// A standby that enforces permissions keeps doing so, whatever the mode of its primary.
 func (t *task) setAccess(ctx context.Context, table *adminv1.AccessTable) error {
 	if err := t.o.checkAccess(table); err != nil {
 		return sourceError{err}
 	}
-	return t.system.Change(ctx, registry.AccessKey(), func(replica.Value) ([]byte, error) {
+	return t.system.Change(ctx, registry.AccessKey(), func(was replica.Value) ([]byte, error) {
 		current, err := t.system.Get(ctx, registry.StandbyKey())
 		if err != nil || !bytes.Equal(current.Data, t.stored) {
 			return nil, cmp.Or(err, error(errOvertaken))
 		}
-		return registry.AccessEntry(table).Value, nil
+		keeps, err := isEnforced(was)
+		if err != nil {
+			return nil, err
+		}
+		next := new(adminv1.AccessTable)
+		proto.Merge(next, table)
+		if keeps {
+			next.Mode = adminv1.AccessMode_ACCESS_MODE_ENFORCE
+		}
+		return registry.AccessEntry(next).Value, nil
 	})
+}
+
+// isEnforced reports whether a stored access table is enforced.
+func isEnforced(v replica.Value) (bool, error) {
+	if !v.Found {
+		return false, nil
+	}
+	held, err := registry.AccessOf(v.Data, v.Version)
+	return held.GetTable().GetMode() == adminv1.AccessMode_ACCESS_MODE_ENFORCE, err
+}
+
+// checkLockout refuses a primary with a user who could do nothing after a promotion. Only the start is checked,
+// because a standby that stopped for a later user would lose writes over what one command repairs.
+func (t *task) checkLockout(ctx context.Context) error {
+	own, err := t.system.Get(ctx, registry.AccessKey())
+	if err != nil {
+		return err
+	}
+	if enforced, err := isEnforced(own); err != nil || !enforced {
+		return err
+	}
+	b, err := t.o.openBase(ctx, t.Location, t.Backup)
+	if err != nil || b.access.GetMode() == adminv1.AccessMode_ACCESS_MODE_ENFORCE {
+		return err
+	}
+	for _, user := range b.access.GetUsers() {
+		if len(user.GetRoles()) == 0 && !user.GetDisabled() {
+			return conflict("this cluster enforces permissions, which would lock out the primary's user %s: "+
+				"give that user a role and create a backup, or run kvctl access report on this cluster", user.GetName())
+		}
+	}
+	return nil
 }
 
 // checkAccess refuses a table that would lock everybody out.
@@ -155,5 +199,5 @@ func (o *Options) checkAccess(table *adminv1.AccessTable) error {
 	if table.GetMode() == adminv1.AccessMode_ACCESS_MODE_ENFORCE && !o.Identifies {
 		return conflict("the primary enforces permissions: start the nodes of the standby with --certs and without --certs-optional")
 	}
-	return access.Validate(table)
+	return cmp.Or(access.Validate(table), access.CheckStorable(table, o.Map().Level()))
 }
