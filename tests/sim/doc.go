@@ -96,6 +96,7 @@
 //   - notifications: subscribers to expirations.
 //   - sentinel: Sentinel clients that follow +switch-master.
 //   - etcd: the clients of the kind etcd, in the default namespace.
+//   - recreations: caches that watch a namespace, which is removed and created again, and split off.
 //
 // # Liveness
 //

@@ -64,8 +64,9 @@ func etcdAddress(listen string) string {
 
 // etcdLoads are the clients of the plan's namespaces.
 type etcdLoads struct {
-	s     *scenario
-	loads []*etcdload.Load
+	s         *scenario
+	loads     []*etcdload.Load
+	recreated *etcdload.Recreated // nil unless the plan has Recreations
 }
 
 // start precedes the faults.
@@ -93,7 +94,11 @@ func (e *etcdLoads) start() error {
 		}
 		e.loads = append(e.loads, load)
 	}
-	return nil
+	if p.Recreations {
+		o := etcdload.Options{Addresses: addresses, Dial: e.s.cluster.Dial, Token: tokens[recreatedNamespace], Seed: p.Seed, Now: e.s.work.Now}
+		e.recreated, err = etcdload.StartRecreated(o, (&recreator{s: e.s}).operator())
+	}
+	return err
 }
 
 // largeDeletion returns the time of a fault that leaves time to write the keys.
@@ -113,12 +118,19 @@ func (e *etcdLoads) createNamespaces() (tokens map[string]string, _ error) {
 	defer conn.Close()
 	tokens = make(map[string]string)
 	table := new(adminv1.AccessTable)
-	for i, name := range e.s.plan.Namespaces {
-		if name == database.DefaultNamespace {
+	names := slices.Clone(e.s.plan.Namespaces)
+	if e.s.plan.Recreations {
+		names = append(names, recreatedNamespace)
+	}
+	for i, name := range names {
+		if name == database.DefaultNamespace && len(names) == 1 { // its first write creates it
 			continue
 		}
 		if _, err := adminv1.NewNamespacesClient(conn).CreateNamespace(e.s.t.Context(), &adminv1.CreateNamespaceRequest{Name: name}); err != nil {
 			return nil, fmt.Errorf("create namespace %s: %w", name, err)
+		}
+		if name == database.DefaultNamespace {
+			continue
 		}
 		token, sum := nodetest.NewToken(name, byte(i))
 		tokens[name] = token
@@ -135,6 +147,9 @@ func (e *etcdLoads) stop() {
 	for _, load := range e.loads {
 		load.Stop()
 	}
+	if e.recreated != nil {
+		e.recreated.Stop()
+	}
 }
 
 // settle follows the faults.
@@ -146,12 +161,22 @@ func (e *etcdLoads) settle() error {
 			return fmt.Errorf("namespace %s, %v after the faults: %w", e.s.plan.Namespaces[i], etcdSettleTime, err)
 		}
 	}
+	if e.recreated != nil {
+		return e.recreated.Settle(ctx)
+	}
 	return nil
 }
 
 // finish closes the clients, and checks their histories if these are complete. The log of a failed
 // scenario gets the histories.
 func (e *etcdLoads) finish(well bool, r *Report) (err error) {
+	if e.recreated != nil {
+		counts, wrong := e.recreated.Close()
+		addCounts(r.Etcd, counts)
+		if wrong != nil {
+			err = fmt.Errorf("namespace %s: %w", recreatedNamespace, wrong)
+		}
+	}
 	for i, load := range e.loads {
 		wrong := load.Close()
 		h := load.History()

@@ -40,6 +40,7 @@ var features = []feature{
 	{name: "notifications", add: func(p *Plan, _ *rand.Rand) { p.addPortLoads(notifiedClients) }},
 	{name: "sentinel", add: addSentinel},
 	{name: "etcd", add: addEtcd},
+	{name: "recreations", add: addRecreations},
 }
 
 // hands is the number of consecutive seeds, from 1 on, among which all features are dealt.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringfort/ringfort/tests/fault"
 	"github.com/ringfort/ringfort/tests/simkinds"
 	"github.com/ringfort/ringfort/tests/workload"
+	"github.com/ringfort/ringfort/tests/workload/etcdload"
 	"github.com/ringfort/ringfort/tests/workload/groups"
 )
 
@@ -64,6 +65,10 @@ var coverage = []struct {
 	{"consumer-groups", 1, func(r Report, _ int) error { return groups.Enough(r.Traffic) }},
 	{"trims", 1, func(r Report, _ int) error { return atLeast(1, "trims", r.Traffic[workload.Trims]) }},
 	{"etcd", 2, enoughEtcd},
+	{"recreations", 4, func(r Report, runs int) error {
+		return errors.Join(exercised(r, runs, etcdload.Recreations, etcdload.ResumedAcross), exercised(r, 10*runs, etcdload.CheckedCaches),
+			atLeast(1, "splits", r.Splits), struck(r, fault.Isolate))
+	}},
 }
 
 func enoughScripts(r Report, runs int) error {

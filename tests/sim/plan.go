@@ -66,6 +66,8 @@ type Plan struct {
 	Quotas bool
 	// Namespaces have clients on the etcd port, see etcdLoads.
 	Namespaces []string
+	// Recreations adds a namespace that is removed and created again, see recreator.
+	Recreations bool
 	// Liveness, unless nil, is a further phase in which progress is demanded.
 	Liveness *livenessPlan
 }

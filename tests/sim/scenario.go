@@ -117,7 +117,7 @@ func run(t testing.TB, p Plan, logger *slog.Logger) (Report, []history.Op, error
 			if p.Ports || p.Liveness != nil {
 				openPorts(c)
 			}
-			if len(p.Namespaces) > 0 {
+			if len(p.Namespaces) > 0 || p.Recreations {
 				c.EtcdListen = etcdAddress(c.Listen)
 			}
 			if p.Storage.FastRepairs {

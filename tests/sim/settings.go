@@ -19,7 +19,7 @@ const settingPause = 700 * time.Millisecond
 var settingValues = [][2]string{
 	{"election-timeout", "300ms"}, {"election-timeout", "700ms"}, {"election-timeout", "1200ms"}, {"election-timeout", ""},
 	{"max-value-bytes", "8MiB"}, {"max-value-bytes", "2MiB"}, {"max-value-bytes", ""}, {"snapshot-rate", "64KiB"}, {"snapshot-rate", "0"},
-	{"snapshot-rate", ""},
+	{"snapshot-rate", ""}, {"namespace-quota", "1GiB"},
 	{"slow-request-threshold", "1ms"}, {"slow-request-threshold", "0s"}, {"history-keep", "1h"}, {"history-bytes", "1GiB"},
 	{"previous-values", "*"}, {"previous-values", ""}, {"avoid-slow-nodes", "on"}, {"avoid-slow-nodes", "off"},
 	{"copysets", "on"}, {"copysets", "off"}, {"notify-keyspace-events", "Egx"}, {"notify-keyspace-events", ""},

@@ -23,8 +23,8 @@ type Kind struct {
 const defaultGiB = 4
 
 var kinds = []Kind{
-	// The two cheap seeds have three nodes, and are dealt ports, queues, spread gets, mirrors and etcd.
-	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 2, Cheap: 3239, Full: 54, Round: 18, Share: 24},
+	// The two cheap seeds have three nodes, and are dealt ports, queues, spread gets, mirrors, etcd and recreations.
+	{Name: "random", Tests: "TestRandomScenarios", Quick: 1, Gate: 2, Cheap: 15079, Full: 54, Round: 18, Share: 24},
 	{Name: "transactions", Tests: "TestTransactions", Gate: 1, Full: 5, Round: 5, Share: 6},
 	{Name: "liveness", Tests: "TestP11_Liveness", Gate: 2, Full: 12, Round: 12, Share: 6},
 

@@ -9,6 +9,8 @@
 //   - Some watchers stay on their nodes, and others keep resuming elsewhere (watches.go). One watches all
 //     keys, and provides the log for the checker. No compaction overtakes it.
 //
+// [Recreated] has other clients, for a namespace that is removed and created again. It checks them itself.
+//
 // # Goroutines and locks
 //
 // Start begins all goroutines, and Close waits for them. Load.mu is a leaf.

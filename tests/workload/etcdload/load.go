@@ -62,8 +62,8 @@ type Load struct {
 	failed  error // of watches, that no fault explains
 }
 
-// Start begins the work.
-func Start(o Options) (*Load, error) {
+// connect returns a load without clients.
+func connect(o Options) (*Load, error) {
 	l := &Load{o: o}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if o.Token != "" {
@@ -77,6 +77,15 @@ func Start(o Options) (*Load, error) {
 			return nil, errors.Join(err, l.Close())
 		}
 		l.conns = append(l.conns, conn)
+	}
+	return l, nil
+}
+
+// Start begins the work.
+func Start(o Options) (*Load, error) {
+	l, err := connect(o)
+	if err != nil {
+		return nil, err
 	}
 	l.log = l.newCursor(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}}, 1) // the workers read it too
 	var working context.Context
