@@ -95,7 +95,7 @@ func TestDataOpensWhole(t *testing.T) {
 				checkQuotas(t, c.Operator)
 			}
 			if secure && versionOf(archive) >= 9 {
-				c.Kvctl("settings", "get", "verify-rate", "-o", "json").Wants(t, `"cluster": "auto"`)
+				c.Kvctl("settings", "get", "verify-rate", "-o", "json").Wants(t, `"cluster_value": "auto"`)
 				checkDeletedUser(t, c)
 				checkBackupKeys(t, c)
 			}
@@ -125,10 +125,13 @@ func versionOf(path string) int {
 // and schedules.
 func hasVersion4(path string) bool { return versionOf(path) >= 4 }
 
-// checkExport compares all databases, including the elements of their collections.
+// checkExport compares all databases, including the elements of their collections. It leaves etcd
+// namespaces to checkNamespaces, because a copy or a compaction changes their records.
 func checkExport(t *testing.T, c harness.Operator, name string) {
 	remaining := regexp.MustCompile(`("ttl_ms":)\d+(,"expires":"[^"]+")?`)
+	namespaces := regexp.MustCompile(`(?m)^\{"db":16,.*\n`)
 	stable := func(export string) []string {
+		export = namespaces.ReplaceAllString(export, "")
 		return strings.Split(remaining.ReplaceAllString(without(export, "user/60"), "$1"), "\n")
 	}
 	got, want := stable(c.Must(0, "export").Stdout), stable(readFile(t, name+".export"))

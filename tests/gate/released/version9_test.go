@@ -56,8 +56,8 @@ func recordedNamespaces(t *testing.T, name string) (namespaces []namespace, keys
 	return list.Namespaces, keys
 }
 
-// checkNamespaceList compares the sizes and limits. A copy, which a restore or a promotion makes, must have
-// a later revision and no history.
+// checkNamespaceList compares the sizes and limits. A copy, which a restore or a promotion makes, raises
+// its revision when it is first used.
 func checkNamespaceList(t *testing.T, c harness.Operator, name string, isCopy bool) {
 	want, _ := recordedNamespaces(t, name)
 	if want == nil {
@@ -70,8 +70,7 @@ func checkNamespaceList(t *testing.T, c harness.Operator, name string, isCopy bo
 	}
 	for i, n := range got.Namespaces {
 		if isCopy {
-			want[i].Revision = max(want[i].Revision+1, n.Revision)
-			want[i].Compacted = want[i].Revision
+			want[i].Revision, want[i].Compacted = n.Revision, n.Compacted
 		}
 		if n != want[i] {
 			t.Errorf("the namespace is %+v, want %+v", n, want[i])
@@ -85,8 +84,16 @@ func checkNamespaces(t *testing.T, c *harness.Cluster, name string, isCopy bool)
 	namespaces, keys := recordedNamespaces(t, name)
 	for i, n := range namespaces {
 		g := newGateway(t, c, etcdUsers[i])
-		var read struct{ KVs []etcdKey }
+		var read struct {
+			Header struct {
+				Revision int64 `json:",string"`
+			}
+			KVs []etcdKey
+		}
 		g.call("kv/range", `{"key":"AA==","range_end":"AA=="}`, &read)
+		if got := read.Header.Revision; got < n.Revision || (got > n.Revision) != isCopy {
+			t.Errorf("%s had revision %d, and has %d; it is a copy: %t", n.Name, n.Revision, got, isCopy)
+		}
 		if !reflect.DeepEqual(read.KVs, keys[i]) {
 			t.Errorf("%s reads %q, want %q", etcdUsers[i], read.KVs, keys[i])
 		}
