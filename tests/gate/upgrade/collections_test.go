@@ -54,7 +54,7 @@ func (u *upgrade) olderKvctlCopiesEverything() {
 	u.Must(0, "put", "elsewhere", "v", "--database", "1")
 	u.olderKvctl("export").Wants(u.t, `"key":"queue","list"`, `"db":1,"key":"elsewhere"`)
 	u.Must(0, "backup", "create", "--to", dir)
-	for _, line := range []string{"backup restore --prefix queue --from ", "backup create --to "} {
+	for _, line := range []string{"backup restore --prefix queue --overwrite --from ", "backup create --to "} {
 		if r := u.olderKvctl(line + dir); r.Code != 0 {
 			u.t.Error(r)
 		}

@@ -311,7 +311,7 @@ func (u *upgrade) refusesOlder(name string) {
 	}
 	r := harness.Start(exec.CommandContext(u.t.Context(), u.older, "--name", name, "--data-dir", u.DataDir(name),
 		"--listen", "127.0.0.1:0", "--gossip-listen", "127.0.0.1:0"), nil).Wait()
-	if r.Code != 5 || !strings.Contains(r.Stderr, "highwater: unknown value format 3: run the version that wrote it") {
+	if r.Code != 5 || !strings.Contains(r.Stderr, "has format 12, but this version supports 3 to 11: run the version that wrote it") {
 		u.t.Errorf("the release on a finished upgrade's data: %v", r)
 	}
 	u.Apply(local.Config{})
