@@ -180,7 +180,6 @@ func (e *etcdLoads) finish(well bool, r *Report) (err error) {
 	for i, load := range e.loads {
 		wrong := load.Close()
 		h := load.History()
-		h.Upgraded = e.s.plan.Upgrade > 0
 		if e.s.plan.driftingRates() {
 			h.RateError = fault.MaxRatePPM / 1e6
 		}

@@ -45,7 +45,6 @@ type checker struct {
 	compacted  timeline // acknowledged compactions by their returns
 	leases     map[int64]*lease
 	writers    map[int64]*Op // the acknowledged writes by revision
-	upgraded   bool
 	counts     Counts
 	violations []error
 }
@@ -56,7 +55,7 @@ func Check(h *History) (Counts, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &checker{store: s, leases: leasesOf(h), writers: make(map[int64]*Op), upgraded: h.Upgraded, counts: make(Counts)}
+	c := &checker{store: s, leases: leasesOf(h), writers: make(map[int64]*Op), counts: make(Counts)}
 	c.fillTimelines(h)
 	if highest := c.known.before(math.MaxInt64); highest > c.last() {
 		return nil, fmt.Errorf("a client was told revision %d, but the log ends with %d", highest, c.last())
@@ -195,7 +194,7 @@ func (c *checker) checkFailure(op *Op) error {
 	case errors.Is(op.Err, rpctypes.ErrGRPCLeaseNotFound):
 		justified = c.mayMissLease(op)
 	case status.Code(op.Err) == codes.FailedPrecondition:
-		justified = c.upgraded || serializable(op) // a replica may lack the namespace
+		justified = serializable(op) // a replica may lack the namespace
 	default:
 		justified = Transient(op.Err)
 	}

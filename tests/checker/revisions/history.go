@@ -23,8 +23,6 @@ type History struct {
 	Log []*mvccpb.Event
 	// RateError is the share by which the nodes' clocks may be fast.
 	RateError float64
-	// Upgraded says that the cluster began at a version without namespaces. Some nodes learn of the new one late.
-	Upgraded bool
 }
 
 // Op is a call, or one renewal of a lease. It has either a response or an error.
