@@ -79,7 +79,8 @@ func (t *task) saveResultsOf(ctx context.Context, slots shardmap.Arc, to locatio
 			}
 			packs = append(packs, pack)
 		}
-		if request.ReadResults = resp.MoreResults; resp.MoreResults == nil {
+		request.ReadResults = resp.MoreResults
+		if resp.MoreResults == nil {
 			request.Slot, request.ReadResults = resp.Slot, new(peerv1.ResultsCursor)
 		}
 	}
