@@ -16,6 +16,8 @@ import (
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/accesstable"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/backups"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/shared/clusterops"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/restoring"
 )
@@ -36,8 +38,11 @@ func mergeAccess(table, saved *adminv1.AccessTable) *restoredAccess {
 	saved = proto.CloneOf(saved)
 	mergeDeletions(table, saved)
 	dropped := dropRedefinedRoles(table, saved)
+	// Unlike report, the mode open can hold existing users to their roles.
+	if saved.GetMode() != adminv1.AccessMode_ACCESS_MODE_REPORT || len(table.GetUsers()) == 0 {
+		table.Mode = max(table.GetMode(), saved.GetMode())
+	}
 	users, roles := addMissing(&table.Users, saved.GetUsers(), "user"), addMissing(&table.Roles, saved.GetRoles(), "role")
-	table.Mode = max(table.GetMode(), saved.GetMode())
 	return &restoredAccess{
 		Users: len(saved.GetUsers()) - len(users), Roles: len(saved.GetRoles()) - len(roles),
 		Mode: accesstable.ModeName(table.GetMode()), Conflicts: slices.Concat(users, roles),
@@ -52,6 +57,22 @@ func dropRedefinedRoles(table, saved *adminv1.AccessTable) (dropped []string) {
 	for _, user := range saved.GetUsers() {
 		user.Roles = slices.DeleteFunc(user.Roles, func(role string) bool {
 			if users[user.GetName()] != nil || roles[role] == nil || proto.Equal(roles[role], savedRoles[role]) {
+				return false
+			}
+			dropped = append(dropped, "user "+user.GetName()+" without role "+role)
+			return true
+		})
+	}
+	return dropped
+}
+
+// dropEtcdRoles removes the roles with permissions in etcd from the saved users that have no namespace.
+func dropEtcdRoles(saved *adminv1.AccessTable) (dropped []string) {
+	roles := entriesByName(saved.GetRoles())
+	inEtcd := func(d *adminv1.DatabaseRules) bool { return d.GetDatabase() == uint32(database.Namespaces) }
+	for _, user := range saved.GetUsers() {
+		user.Roles = slices.DeleteFunc(user.Roles, func(role string) bool {
+			if user.GetNamespace() != "" || !slices.ContainsFunc(roles[role].GetDatabases(), inEtcd) {
 				return false
 			}
 			dropped = append(dropped, "user "+user.GetName()+" without role "+role)
@@ -137,20 +158,33 @@ func errNotEnforced(cause error) error {
 func restoreAccessOnly(ctx context.Context, env *cmdenv.Env, source *Source) (*restoredAccess, error) {
 	source.Past = &backup.Past{Manifest: source.Past.Manifest} // no recorded changes of keys are restored
 	env.Out.Note("restoring the newest users and roles of cluster %s", source.Past.ClusterID)
+	status, err := clusterops.FormedStatus(ctx, env.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	if status.ClusterID == source.Past.ClusterID { // in another cluster, default may belong to another application
+		ctx = restoring.WithUsers(ctx)
+	}
 	return restoreAccess(ctx, env, source)
 }
 
-// restoreAccess loads the users, roles, token hashes and access mode of a location.
+// restoreAccess loads the users, roles, token hashes and access mode of a location. Users without a namespace
+// keep the default one only if ctx has the mark of restoring.WithUsers, or if the cluster has no other.
 func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *restoredAccess, err error) {
 	saved, err := source.newestAccess(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// The mark tells the nodes that these users are not new, so those without a namespace keep the default one.
-	behind, err := accesstable.Change(restoring.WithUsers(ctx), env, func(table *adminv1.AccessTable) error {
+	merge := func(table *adminv1.AccessTable) error {
 		done = mergeAccess(table, saved)
 		return nil
-	})
+	}
+	behind, err := accesstable.Change(ctx, env, merge)
+	var unassigned []string
+	if errors.Is(err, kverr.Invalid) { // as when a user would reach the default namespace by accident (A7)
+		unassigned = dropEtcdRoles(saved)
+		behind, err = accesstable.Change(ctx, env, merge)
+	}
 	if errors.Is(err, kverr.Conflict) && isEnforced(saved) {
 		return nil, errNotEnforced(err)
 	}
@@ -166,6 +200,9 @@ func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *
 	for _, what := range done.dropped {
 		env.Out.Note("warning: restored %s, whose permissions differ from the backup's; kvctl user set --roles grants it", what)
 	}
+	for _, what := range unassigned {
+		env.Out.Note("warning: restored %s, because it names no etcd namespace; kvctl user set --roles --namespace grants it", what)
+	}
 	if was := accesstable.ModeName(saved.GetMode()); was != done.Mode {
 		env.Out.Note("warning: the access mode is %s, but it was %s in the backup; kvctl access %[2]s changes it", done.Mode, was)
 	}
@@ -178,7 +215,7 @@ func restoreAccess(ctx context.Context, env *cmdenv.Env, source *Source) (done *
 // restoreAccessIfPossible is the last step of a full restore. A backup may have no users, and a
 // caller without the grant permission may find nothing to add.
 func restoreAccessIfPossible(ctx context.Context, env *cmdenv.Env, source *Source) (*restoredAccess, error) {
-	done, err := restoreAccess(ctx, env, source)
+	done, err := restoreAccess(restoring.WithUsers(ctx), env, source)
 	switch {
 	case errors.Is(err, backup.ErrNoAccess):
 		env.Out.Note("warning: users and roles were not restored: %v", err)

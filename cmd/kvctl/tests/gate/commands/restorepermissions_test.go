@@ -37,3 +37,34 @@ func TestARestoreThatMayNotBringEverythingBackWritesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestA7_RestoredUsersReachNoNamespaceOfAnotherApplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		source.kvctl("role", "set", "tenant", "--databases", "etcd", "--read-all", "--write-all")
+		source.kvctl("user", "set", "patroni", "--roles", "tenant")
+		source.kvctl("backup", "create", "--to", dir)
+
+		target.kvctl("namespace", "create", "default")
+		target.kvctl("namespace", "create", "other")
+		target.wantStderr(exit.OK, "user patroni without role tenant", restoreArgs(dir, "--access-only")...)
+		target.wantIn(target.kvctl("user", "show", "patroni"), "no namespace")
+
+		source.kvctl("namespace", "create", "other")
+		source.kvctl("user", "delete", "patroni")
+		source.kvctl(restoreArgs(dir, "--access-only")...)
+		source.wantIn(source.kvctl("user", "show", "patroni"), "tenant")
+	})
+}
+
+func TestA8_ARestoreDoesNotTurnRolesOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, asReader := siteWithBackupUser(t, nodetest.Options{Nodes: 1, Shards: 1})
+		dir := t.TempDir()
+		s.kvctl("access", "report")
+		s.kvctl("backup", "create", "--to", dir)
+		s.kvctl("access", "open")
+		s.wantStderr(exit.OK, "it was report in the backup", restoreArgs(dir, "--access-only")...)
+		s.run(t.Context(), exit.Unauthenticated, "", "put", "k", "v", asReader)
+	})
+}
