@@ -118,6 +118,9 @@ func (s host) FreezeNeighbour(g *group.Group, m state.Merge) error {
 		return nil
 	}
 	rest, found, err := right.UntilFrozen(&m)
+	if logstore.IsDamagedEntry(err) { // the merge then finds it not frozen, which ends only these two replicas
+		return nil
+	}
 	if err != nil || !found {
 		return err
 	}

@@ -58,7 +58,7 @@ func (e *Engine) recoverLog(rec shardmap.Record, applied state.AppliedState) (da
 	if err != nil {
 		return nil, fmt.Errorf("read its durable index: %w", err)
 	}
-	index, damage, err := e.CheckLog(rec.Shard, durable.Index)
+	index, damage, err := e.CheckLog(rec.Shard, max(durable.Index, 1)-1) // Raft reads the last entry even if it is applied
 	if damage == nil || index > applied.Index {
 		return damage, err
 	}

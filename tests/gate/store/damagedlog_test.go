@@ -181,6 +181,30 @@ func TestLS5_VerificationAndTheCleanerFindADamagedEntry(t *testing.T) {
 	}
 }
 
+// Raft reads the last entry whenever it starts, even if it has nothing to replay.
+func TestLS5_ARestartInPlaceOutlastsADamagedLastEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 3)
+		c.Create(storetest.Record(2, storetest.WholeRing, 1, 2, 3))
+		putLoggedKeys(c)
+		c.Agree(2)
+		const last = "the value of the last entry."
+		storetest.MustPut(t, c.Leader(2), "last", last)
+		time.Sleep(time.Second)
+		n := c.Nodes[c.Follower(2).Node()]
+		if err := n.Store.Engine().Flush(); err != nil {
+			t.Fatal(err)
+		}
+		n.Crash() // empties the cache of entries
+		n.Start()
+		flipInLog(n, last)
+		if err := n.Store.Restart(n.Group(2), "a test"); err != nil {
+			t.Fatal(err)
+		}
+		wantUnharmed(c)
+	})
+}
+
 func TestLS5_ADamagedEntryThatIsNeededQuarantinesOnlyItsReplica(t *testing.T) {
 	for _, when := range []string{"before the start", "after the start", "after a split"} {
 		t.Run(when, func(t *testing.T) {
