@@ -54,6 +54,10 @@ func (s Service) PurgeHistory(ctx context.Context, req *adminv1.PurgeHistoryRequ
 	if err != nil {
 		return nil, err
 	}
+	if role := s.Map().Site().Role; unpurged != nil && role != shardmap.Primary {
+		return nil, kverr.New(kverr.Conflict, "the purge of the change history is recorded, but a cluster whose role is %s cannot compact "+
+			"any etcd namespaces: purge again if it becomes the primary again, or else delete its data directories", role)
+	}
 	if unpurged != nil && len(purge.UnavailableShards) == 0 { // otherwise the response says that it is incomplete
 		return nil, kverr.New(kverr.Unavailable, "the purge is recorded, but etcd namespaces may still have old revisions; repeat it: %v", unpurged)
 	}

@@ -68,7 +68,7 @@ func TestHF10_APurgeThatMissesANamespaceFails(t *testing.T) {
 		s, _ := recordedSite(t)
 		s.createWithLease("app")
 		s.kvctl("standby", "demote")
-		s.wantHistoryOutput("history purge --yes", exit.Unavailable, "etcd namespaces may still have old revisions")
+		s.wantHistoryOutput("history purge --yes", exit.Conflict, "cannot compact any etcd namespaces")
 	})
 }
 
