@@ -96,7 +96,7 @@ func (c *copier) run(ctx context.Context, r *Result) (err error) {
 		return err
 	}
 	if opened.Compacted > max(c.compacted, 0) {
-		c.Progress.Note("a removed namespace had this name, so the revisions before %d are compacted; the source is at %d", opened.Compacted, c.revision())
+		c.Progress.Note("a removed namespace had this name, so the revisions before %d are compacted; the source is at %d; restart the clients of the removed one", opened.Compacted, c.revision())
 	}
 	*r = Result{Created: true, Opened: true, Revision: opened.Revision, Compacted: max(opened.Compacted, 0), Keys: c.keys, Leases: len(c.leases)}
 	r.Behind, err = c.behind(ctx)

@@ -30,7 +30,7 @@ read. NAME must be new or never written. The command needs the permission to gra
 
 Without --quota, a new namespace gets the largest of the cluster setting namespace-quota, the source's quota
 and twice the source's size. If NAME has been removed before, the revisions that it had are compacted, and
-the copy continues above them.
+the copy continues above them. Its keys keep the source's revisions, so restart the clients of the old one.
 
 The source stays in use while it is copied. Stop its writers when the command asks for that. Once the source
 has been unchanged for --quiet-for, the command compares all keys and leases, and opens the namespace.
