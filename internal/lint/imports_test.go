@@ -66,7 +66,7 @@ var directions = map[string][]string{
 	"node/data/kvserver":        {"node/data/readsnapshots", "node/data/rangecheck", "raftstore/txn/holds", "node/data/leadersearch", "node/limits/userlimit", "node/data/watchhub", "raftstore/lease", "raftstore/txn/locks", "raftstore/txn", "raftstore/state/replica", "raftstore/state", "raftstore/state/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/data/executor":        {"node/data/leadersearch", "node/limits/userlimit", "node", "node/data/kvserver", "client", "raftstore/state", "raftstore/state/kvop", "shardmap", "api", "api/wire", "internal"},
 	"node/ports/resp":           {"node/data/turns", "node/data/leadersearch", "node/peers", "node/data/blocking", "node/limits/userlimit", "node", "node/data/kvserver", "node/data/executor", "client", "raftstore/state", "raftstore/state/kvop", "shardmap", "api", "api/wire", "internal"},
-	"node/ports/console":        {"node/limits/userlimit", "node", "node/data/executor", "node/ports/resp", "client", "cluster/events", "cluster/health", "shardmap", "api", "api/wire", "internal"},
+	"node/ports/console":        {"node/limits/userlimit", "node", "node/data/executor", "node/ports/resp", "client", "cluster/events", "cluster/health", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"node/data/keepalive":       {"node/data/leadersearch", "raftstore/lease/ephemeral", "raftstore/state/kvop", "raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"node/ports/rangeread":      {"node/limits/userlimit", "node", "node/data/executor", "client", "shardmap", "api", "internal"},
 	"node/ports/namespaceadmin": {"node", "node/data/executor", "client", "shardmap", "api", "api/wire", "internal"},
