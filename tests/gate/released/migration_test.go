@@ -269,14 +269,14 @@ func TestDB4_ALargeMarkedValueIsMovedOnALowDisk(t *testing.T) {
 	})
 }
 
-// fullOnceConverted is a disk that has room for the conversion of the logs, and is critical after it.
+// fullOnceConverted is a disk that has room for the conversion of the logs, and stays critical after it.
 type fullOnceConverted struct{ *quotafs.FS }
 
-func (d fullOnceConverted) RemoveAll(name string) error {
-	if name == oldLogs {
-		defer d.FillUp(12 << 20)
+func (d fullOnceConverted) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+	if _, err := d.Stat(oldLogs); err != nil {
+		d.FillUp(12 << 20)
 	}
-	return d.FS.RemoveAll(name)
+	return d.FS.GetDiskUsage(path)
 }
 
 const oldLogs = "/data/store/log/db"
