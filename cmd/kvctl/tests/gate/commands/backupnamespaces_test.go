@@ -207,7 +207,8 @@ func TestANamespaceRoundTripsThroughExportsAndDumps(t *testing.T) {
 
 func TestA7_RestoredUsersKeepTheirNamespaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		from, to, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		from, dir := newSite(t, 1), t.TempDir()
+		to := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, Seed: 2})
 		from.kvctl("role", "set", "tenant", "--databases", "etcd", "--read-all")
 		from.kvctl("user", "set", "early", "--roles", "tenant")
 		from.kvctl("namespace", "create", "postgres")

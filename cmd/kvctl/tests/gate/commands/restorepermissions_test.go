@@ -40,7 +40,8 @@ func TestARestoreThatMayNotBringEverythingBackWritesNothing(t *testing.T) {
 
 func TestA7_RestoredUsersReachNoNamespaceOfAnotherApplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		source, target, dir := newSite(t, 1), newSite(t, 1), t.TempDir()
+		source, dir := newSite(t, 1), t.TempDir()
+		target := siteOf(t, nodetest.Options{Nodes: 1, Shards: 1, Seed: 2}) // it has another cluster ID
 		source.kvctl("role", "set", "tenant", "--databases", "etcd", "--read-all", "--write-all")
 		source.kvctl("user", "set", "patroni", "--roles", "tenant")
 		source.kvctl("backup", "create", "--to", dir)
