@@ -148,6 +148,8 @@
 // them. A fault strikes amid the steps of a large deletion. After the faults, abandoned leases must expire,
 // every node must serve a write, and every watch must receive it.
 //
+// Plans of the kind followers (recreations.go) have the same faults, and the features mirrors and recreations.
+//
 // # Leases
 //
 // With leader leases, every replica that believes it leads is asked for 16 keys every 4 ms. No answer

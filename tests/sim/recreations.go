@@ -33,6 +33,20 @@ func addRecreations(p *Plan, rng *rand.Rand) {
 	p.endWith(drawStepOf(rng, fault.Isolate, p.Nodes))
 }
 
+// newFollowerPlan has the faults of the kind etcd, and little but the features mirrors and recreations. It costs
+// a fraction of a random plan with these.
+func newFollowerPlan(seed uint64) Plan {
+	p := newEtcdPlan(seed)
+	p.Namespaces = nil
+	rng := rand.New(rand.NewPCG(seed, 0xf011))
+	p.Features = []string{"mirrors"}
+	addCopies(&p, rng)
+	p.Features = append(p.Features, "recreations")
+	addRecreations(&p, rng)
+	fault.Sort(p.Steps)
+	return p
+}
+
 // recreator is the operator of recreatedNamespace.
 type recreator struct {
 	s        *scenario

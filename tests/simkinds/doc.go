@@ -42,6 +42,8 @@
 //     location fails or caches missing files. Both sites may serve only after an operator's false
 //     statement. Seeds add leases, lost mounts, a lost system quorum and a one-way copy of the location.
 //     The primary also has a lock, an ephemeral key and a read-through cache.
+//   - followers: mirrors of transactions, and watchers of an etcd namespace that is removed and created
+//     again, through splits and partitions.
 //   - freezes, slow-followers, outages: frozen disks, stalled compactions and long outages.
 //   - rollbacks, txn-rollbacks, clones: rolled-back disks, also during transactions, and cloned disks.
 //   - backup-parts: backups that all nodes write, during kills, splits, merges, reshards and lost mounts.

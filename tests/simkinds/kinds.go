@@ -37,6 +37,7 @@ var kinds = []Kind{
 	{Name: "directories", Tests: "TestRG3_DirectoriesUnderFaults", Gate: 1, Full: 6, Round: 12, Share: 3},
 	{Name: "etcd", Tests: "TestNS2_EW1_EW2_LT1_NamespacesUnderFaults", Gate: 1, Full: 20, Round: 20, Share: 3},
 	{Name: "flushes", Tests: "TestFL1_FlushesUnderFaults", Gate: 1, Full: 10, Round: 20, Share: 1},
+	{Name: "followers", Tests: "TestNS7_WH11_MirrorsAndWatchersFollowThroughFaults", Gate: 1, Full: 10, Round: 20, Share: 1},
 	{Name: "freezes", Tests: "TestFreezes", Gate: 1, Full: 2, Round: 5, Share: 1},
 	{Name: "growth", Tests: "TestPM8_PM9_GrowthUnderFaults", Gate: 1, Cheap: 10, Full: 2, Round: 1, Share: 1},
 	{Name: "history", Tests: "TestHF2_ConsumersMissNothing", Gate: 1, Cheap: 2, Full: 6, Round: 10, Share: 2},
