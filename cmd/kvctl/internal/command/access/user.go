@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
+	"github.com/ringfort/ringfort/cmd/kvctl/internal/admin"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdenv"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/cmdline"
 	"github.com/ringfort/ringfort/cmd/kvctl/internal/exit"
@@ -219,6 +220,8 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 	})
 	if err == nil && c.namespace == database.DefaultNamespace {
 		env.Out.Note("while other users have other namespaces, etcd clients that do not log in as a user no longer reach default")
+	} else if err == nil && c.namespace != "" {
+		noteAbsentNamespace(ctx, env, c.namespace)
 	}
 	var has []string
 	if c.setRoles {
@@ -231,6 +234,15 @@ func setUser(ctx context.Context, env *cmdenv.Env, c userChange) error {
 		has = append(has, "these limits on each node: "+accesstable.LimitsText(user.GetLimits()))
 	}
 	return accessChanged(env.Out, behind, err, fewer, "user", c.name, "set", "has "+strings.Join(has, " and "))
+}
+
+// noteAbsentNamespace catches a misspelled name. It is no error, because a restore or an import may follow.
+func noteAbsentNamespace(ctx context.Context, env *cmdenv.Env, name string) {
+	all, err := admin.Call(ctx, env.Member(), admin.Conn.ListNamespaces, &adminv1.ListNamespacesRequest{})
+	isNamed := func(n *adminv1.Namespace) bool { return n.GetName() == name }
+	if err == nil && !all.GetIncomplete() && !slices.ContainsFunc(all.GetNamespaces(), isNamed) {
+		env.Out.Note("warning: there is no namespace %s, so the user's etcd clients get errors until you create it", name)
+	}
 }
 
 func userAbleCommand(env *cmdenv.Env, disable bool) *cobra.Command {

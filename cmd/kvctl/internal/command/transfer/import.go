@@ -74,8 +74,8 @@ detected only after the preceding records are written.
 
 A file from kvctl export --file is a copy of the past, so it replaces nothing. Absent keys are
 written, equal ones are counted as existing, and a key with different contents ends the import with
-exit code 4. --overwrite replaces such keys, and --if-absent skips them. The same applies to an etcd
-namespace in any input. Other records are puts, which replace existing keys.
+exit code 4. --if-absent skips such keys, and --overwrite replaces all keys, even equal ones. An etcd
+namespace counts as one such key in any input. Other records are puts, which replace existing keys.
 
 Records are written concurrently, but writes to the same key stay in order, so the last record wins.
 --if-absent writes only keys that do not exist, so the first record wins and the others are counted
@@ -387,6 +387,11 @@ func verifyImport(ctx context.Context, out *output.Printer, f importFlags, input
 	return importError(f, input, err, found.Records, found.BadLines-found.Leased, found.Exports)
 }
 
+func isNamespace(storedKey string) bool {
+	_, is := database.NamespaceOf(storedKey)
+	return is
+}
+
 // importError is what an import ends with that met no trouble in the cluster: input that
 // was read to its end may still be none that was meant. badLines leaves out etcd keys with
 // a lease, which are no sign of a wrong format.
@@ -394,9 +399,13 @@ func importError(f importFlags, input *textinput.File, err error, records, badLi
 	const forms = "the messages above say why the others were skipped; see docs/develop/import.md for the supported formats"
 	failed, _ := errors.AsType[*ndjson.RecordError](err)
 	switch {
+	case errors.Is(err, ndjson.ErrDifferent) && isNamespace(failed.Key):
+		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%s: %w", output.DescribeKey(failed.Key), err),
+			Hint: "a namespace is imported only as a whole: --if-absent skips it, and --overwrite replaces all keys and namespaces of the file; " +
+				"to replace only this one, remove it with kvctl namespace remove, and add --if-absent"}
 	case errors.Is(err, ndjson.ErrDifferent):
 		return &exit.Error{Code: exit.Conflict, Err: fmt.Errorf("%s: %w", output.DescribeKey(failed.Key), err),
-			Hint: "add --if-absent to import only the keys that are missing, or --overwrite to replace the existing keys with those of the export too"}
+			Hint: "add --if-absent to import only the keys that are missing, or --overwrite to replace all keys and namespaces of the export too"}
 	case errors.Is(err, client.ErrTooLarge):
 		return exit.Usagef("raise max-value-bytes or max-key-bytes with kvctl settings set; --keep-going imports the other records", "%w", err)
 	case err != nil && records > badLines:

@@ -226,3 +226,14 @@ func TestA7_RestoredUsersKeepTheirNamespaces(t *testing.T) {
 }
 
 func sortedLines(text string) []string { return slices.Sorted(strings.Lines(text)) }
+
+func TestAMisspelledNamespaceOfAUserIsNoted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1)
+		s.kvctl("namespace", "create", "postgres")
+		s.wantStderr(exit.OK, "there is no namespace postgers", "user", "set", "a", "--roles", "", "--namespace", "postgers")
+		if _, stderr := s.outputs(t.Context(), exit.OK, "", "user", "set", "a", "--namespace", "postgres"); strings.Contains(stderr, "warning") {
+			t.Error(stderr)
+		}
+	})
+}
