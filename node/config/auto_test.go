@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/ringfort/ringfort/internal/feature"
+	"github.com/ringfort/ringfort/shardmap"
 )
 
 func explainOn(t *testing.T, memory uint64, args ...string) *Config {
@@ -63,6 +64,9 @@ func TestAutoDiffersFromANumberOnceOlderNodesAreGone(t *testing.T) {
 	for name, number := range map[string]string{"split-bytes": "68719476736", "split-load": "10000", "verify-rate": "16777216"} {
 		if during[name] != number || after[name] != "auto" {
 			t.Errorf("%s is reported as %s during an upgrade and as %s afterward, want %s and auto", name, during[name], after[name], number)
+		}
+		if value, found := c.Shared(shardmap.FirstLevel)[name]; found {
+			t.Errorf("a node without a map reports %s as %s", name, value)
 		}
 	}
 }

@@ -56,6 +56,9 @@ func (c *Config) Shared(clusterVersion int) map[string]string {
 		}
 		value := s.live(c)
 		if isAuto(value) {
+			if clusterVersion < shardmap.OldestLevel { // a node without a map cannot know the form that the others use
+				continue
+			}
 			value = "auto"
 			if !feature.SharedAuto.EnabledAt(clusterVersion) {
 				value = s.sharedAuto
