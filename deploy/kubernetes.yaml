@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest (checksum da47017710d599cb). Edit only a copy.
+# Generated from deploy/helm by make manifest (checksum 0232881ab2fd88d4). Edit only a copy.
 #
 # Three nodes on Kubernetes, for those who do not use Helm; see docs/operate/kubernetes.md. Set both image
 # fields to where you have pushed the image from make dist VERSION=0.10.0. Then create certificates
