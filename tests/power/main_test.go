@@ -67,11 +67,12 @@ type mutant struct{ file, line, broken string }
 // mutants must each be noticed by this test.
 var mutants = map[string]mutant{
 	// Nothing in the log is synced before it is acknowledged.
-	"nosync": {"raftstore/storage/logstore/writer.go", "err := d.segments.Sync(); err != nil {", "err := error(nil); err != nil {"},
+	"nosync": {"raftstore/storage/logstore/writer.go", "\t\tif err := d.segments.Sync(); err != nil {\n", "\t\tif err := error(nil); err != nil {\n"},
 	// The history files are not synced before the state is flushed.
 	"nosync-history": {"raftstore/history/writer.go", "\treturn w.out.SyncData()\n", "\treturn nil\n"},
 	// One in eight writes of the log is not; the next one's sync makes it good.
-	"nosync8": {"raftstore/storage/logstore/writer.go", "\tif b.sync {\n\t\tif err := d.segments.Sync();", "\tif b.sync && d.syncs.Load()%8 != 7 {\n\t\tif err := d.segments.Sync();"},
+	"nosync8": {"raftstore/storage/logstore/writer.go", "\t\tif err := d.segments.Sync(); err != nil {\n",
+		"\t\tif d.syncs.Load()%8 == 7 {\n\t\t} else if err := d.segments.Sync(); err != nil {\n"},
 }
 
 // overlay is a file for go build that has it read a broken copy of one source file.

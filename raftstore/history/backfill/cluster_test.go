@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -158,9 +159,11 @@ func place(shard shardmap.ShardID, slots shardmap.Arc, nodes ...*testNode) {
 	}
 }
 
-// changeAt is the one change that each version has.
+// changeAt is the one change that each version has. Its value cannot be compressed, so a transfer takes its time.
 func changeAt(version uint64) state.Change {
-	return state.Change{Kind: state.ChangePut, Version: version, Key: fmt.Append(nil, version), Value: bytes.Repeat([]byte{byte(version)}, 10<<10)}
+	value := make([]byte, 10<<10)
+	_, _ = rand.NewChaCha8([32]byte{byte(version)}).Read(value) // it cannot fail
+	return state.Change{Kind: state.ChangePut, Version: version, Key: fmt.Append(nil, version), Value: value}
 }
 
 func (n *testNode) record(slots shardmap.Arc, after, upTo uint64) {

@@ -299,8 +299,8 @@ func TestBackgroundVerificationKeepsToTheConfiguredRate(t *testing.T) {
 		}
 		nodetest.StartNodes(t, damaged)
 
-		// No comparison can finish before it has read the large value at the configured rate.
-		const reading = size / rate * time.Second
+		// No comparison can finish before it has read the large value at the configured rate, in the log and in the state.
+		const reading = 2 * size / rate * time.Second
 		admin := c.Client(t, 0)
 		time.Sleep(reading - 10*time.Second)
 		wantDiagnosis(t, admin)

@@ -128,7 +128,10 @@ func scrapeCluster(t *testing.T) exported {
 		}
 		time.Sleep(time.Minute) // for elections and the first verification
 		// The first backup must have this table. The standby has no certificates, so it refuses the default one.
-		c.Access = &adminv1.AccessTable{Users: []*adminv1.AccessUser{{Name: "app", Limits: &adminv1.UserLimits{MaxRate: 1}}}}
+		c.Access = &adminv1.AccessTable{
+			Roles: []*adminv1.AccessRole{{Name: "viewer", Rights: []adminv1.AccessRight{adminv1.AccessRight_ACCESS_RIGHT_VIEW}}},
+			Users: []*adminv1.AccessUser{{Name: "app", Roles: []string{"viewer"}, Limits: &adminv1.UserLimits{MaxRate: 1}}},
+		}
 		c.StoreAccess()
 		err = c.SetQuota(t.Context(), 0, "app/", 1<<20)
 		if err != nil {
