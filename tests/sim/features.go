@@ -39,7 +39,7 @@ var features = []feature{
 	{name: "trims", add: addSlowLoad(workload.Trims)},
 	{name: "notifications", add: func(p *Plan, _ *rand.Rand) { p.addPortLoads(notifiedClients) }},
 	{name: "sentinel", add: addSentinel},
-	{name: "etcd", add: addEtcd},
+	{name: "etcd", add: addEtcd, excludes: "purges"}, // its check needs every event
 	{name: "recreations", add: addRecreations},
 }
 
