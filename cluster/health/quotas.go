@@ -13,12 +13,12 @@ import (
 // QuotaOf returns the quota of a message, which may be invalid.
 func QuotaOf(pb *adminv1.Quota) prefixquota.Quota {
 	db := database.Number(min(pb.GetDatabase(), uint32(database.All)))
-	return prefixquota.Quota{Scope: prefixquota.Scope{Database: db, Prefix: string(pb.GetPrefix())}, Limit: pb.GetLimitBytes()}
+	return prefixquota.Quota{Scope: prefixquota.Scope{Database: db, Prefix: string(pb.GetPrefix())}, Limit: pb.GetLimitBytes(), Evict: pb.GetEvict()}
 }
 
 // QuotaMessage is the inverse of QuotaOf.
 func QuotaMessage(q prefixquota.Quota) *adminv1.Quota {
-	return &adminv1.Quota{Database: uint32(q.Database), Prefix: []byte(q.Prefix), LimitBytes: q.Limit}
+	return &adminv1.Quota{Database: uint32(q.Database), Prefix: []byte(q.Prefix), LimitBytes: q.Limit, Evict: q.Evict}
 }
 
 // QuotaState describes a quota in a word or two, for kvctl and the console.

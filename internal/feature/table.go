@@ -9,4 +9,5 @@ var (
 	UsersWithoutNamespace = row(10, "users who reach no etcd namespace", "develop/etcd.md")
 	NamespaceQuota        = row(10, "storing the setting namespace-quota", "develop/etcd.md")
 	SwitchedRequests      = row(10, "recognizing a retry after a planned switch to a standby", "operate/disaster-recovery.md")
+	EvictingQuotas        = row(10, "quotas that evict keys", "operate/quotas.md")
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/ringfort/ringfort/internal/database"
+	"github.com/ringfort/ringfort/internal/feature"
 	"github.com/ringfort/ringfort/internal/kverr"
 )
 
@@ -34,6 +35,7 @@ type Scope struct {
 type Quota struct {
 	Scope
 	Limit uint64
+	Evict bool // near the limit, the keys that expire soonest are removed
 }
 
 // ID identifies the scope in messages between nodes.
@@ -76,20 +78,43 @@ func (q Quota) Validate() error {
 	return nil
 }
 
+// CheckStorable returns an error if some nodes of a cluster at the given version could not read the quota.
+func (q Quota) CheckStorable(clusterVersion int) error {
+	if q.Evict {
+		return feature.EvictingQuotas.Require(clusterVersion)
+	}
+	return nil
+}
+
+// Describe returns the limit, and says if the quota evicts, such as "10 GiB with eviction".
+func (q Quota) Describe() string {
+	if q.Evict {
+		return humanize.IBytes(q.Limit) + " with eviction"
+	}
+	return humanize.IBytes(q.Limit)
+}
+
 // Exceeded reports whether writes that add data are refused at this usage.
 func (q Quota) Exceeded(used uint64) bool { return used > q.Limit }
 
 // NearlyFull reports whether the status warns at this usage, although writes still succeed.
 func (q Quota) NearlyFull(used uint64) bool { return used >= q.Limit-q.Limit/10 && !q.Exceeded(used) }
 
+// Surplus returns how many bytes an evicting quota has to remove at this usage.
+func (q Quota) Surplus(used uint64) uint64 { return used - min(used, q.Limit-q.Limit/10) }
+
 // Percent returns the usage as a percentage of the limit, rounded down.
 func (q Quota) Percent(used uint64) uint64 { return uint64(100 * float64(used) / float64(q.Limit)) }
 
 // Refusal returns the error for a write that the quota does not admit.
 func (q Quota) Refusal() error {
+	state := "used up"
+	if q.Evict {
+		state = "used up by keys that cannot be evicted"
+	}
 	return &kverr.Error{
 		Kind: kverr.NoSpace, Err: kverr.ErrQuotaExceeded, RetryAfter: retryAfter,
-		Message: fmt.Sprintf("the quota of %s for %s is used up: delete some of its keys, or raise it with kvctl quota set",
-			humanize.IBytes(q.Limit), q.Scope),
+		Message: fmt.Sprintf("the quota of %s for %s is %s: delete some of its keys, or raise it with kvctl quota set",
+			humanize.IBytes(q.Limit), q.Scope, state),
 	}
 }

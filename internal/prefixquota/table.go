@@ -15,6 +15,8 @@ import (
 // Setting is the name of the cluster setting that holds the table. Clients never receive it.
 const Setting = "storage-quotas"
 
+const evictSuffix = ":evict"
+
 // None is the index that stands for no quota.
 const None = -1
 
@@ -48,12 +50,15 @@ func NewTable(quotas []Quota) Table {
 func (t Table) Quotas() []Quota { return t.quotas }
 
 // Limit returns the limit of a scope, or 0 if it has no quota.
-func (t Table) Limit(s Scope) uint64 {
+func (t Table) Limit(s Scope) uint64 { return t.Of(s).Limit }
+
+// Of returns the quota of a scope, or the zero value if it has none.
+func (t Table) Of(s Scope) Quota {
 	i, found := slices.BinarySearchFunc(t.quotas, s, Quota.compare)
 	if !found {
-		return 0
+		return Quota{}
 	}
-	return t.quotas[i].Limit
+	return t.quotas[i]
 }
 
 // With returns the table with a new or changed quota.
@@ -100,11 +105,14 @@ func (t Table) Covers(i int, stored []byte) bool {
 }
 
 // Encode returns the value of Setting: one word for each quota, which is database:prefix:limit with the
-// prefix in base64. An empty table has the empty value.
+// prefix in base64, and ends with evictSuffix if the quota evicts. An empty table has the empty value.
 func (t Table) Encode() string {
 	words := make([]string, len(t.quotas))
 	for i, q := range t.quotas {
 		words[i] = fmt.Sprintf("%d:%s:%d", q.Database, base64.RawURLEncoding.EncodeToString([]byte(q.Prefix)), q.Limit)
+		if q.Evict {
+			words[i] += evictSuffix
+		}
 	}
 	return strings.Join(words, " ")
 }
@@ -125,6 +133,7 @@ func Decode(value string) (Table, error) {
 }
 
 func decodeQuota(word string) (q Quota, valid bool) {
+	word, evict := strings.CutSuffix(word, evictSuffix)
 	fields := strings.Split(word, ":")
 	if len(fields) != 3 {
 		return q, false
@@ -132,6 +141,6 @@ func decodeQuota(word string) (q Quota, valid bool) {
 	db, dbErr := database.Parse(fields[0])
 	prefix, prefixErr := base64.RawURLEncoding.DecodeString(fields[1])
 	limit, limitErr := strconv.ParseUint(fields[2], 10, 64)
-	q = Quota{Scope{db, string(prefix)}, limit}
+	q = Quota{Scope: Scope{db, string(prefix)}, Limit: limit, Evict: evict}
 	return q, dbErr == nil && prefixErr == nil && limitErr == nil && q.Validate() == nil
 }

@@ -27,8 +27,10 @@ type Quota struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Database uint32                 `protobuf:"varint,1,opt,name=database,proto3" json:"database,omitempty"`
 	// An empty prefix stands for all keys of the database.
-	Prefix        []byte `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	LimitBytes    uint64 `protobuf:"varint,3,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
+	Prefix     []byte `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	LimitBytes uint64 `protobuf:"varint,3,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
+	// Near the limit, the cluster removes the keys that expire soonest. This needs cluster version 10.
+	Evict         bool `protobuf:"varint,4,opt,name=evict,proto3" json:"evict,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,6 +86,13 @@ func (x *Quota) GetLimitBytes() uint64 {
 	return 0
 }
 
+func (x *Quota) GetEvict() bool {
+	if x != nil {
+		return x.Evict
+	}
+	return false
+}
+
 type QuotaUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Quota *Quota                 `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
@@ -92,7 +101,11 @@ type QuotaUsage struct {
 	// Some slots have not been measured, so used_bytes may be too low.
 	Incomplete bool `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// Writes that add data are refused.
-	Exceeded      bool `protobuf:"varint,4,opt,name=exceeded,proto3" json:"exceeded,omitempty"`
+	Exceeded bool `protobuf:"varint,4,opt,name=exceeded,proto3" json:"exceeded,omitempty"`
+	// The quota should evict, but the remaining keys have no TTL or are protected.
+	NothingToEvict bool `protobuf:"varint,5,opt,name=nothing_to_evict,json=nothingToEvict,proto3" json:"nothing_to_evict,omitempty"`
+	// The keys that the running nodes have evicted for the quota since they started.
+	EvictedKeys   uint64 `protobuf:"varint,6,opt,name=evicted_keys,json=evictedKeys,proto3" json:"evicted_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -153,6 +166,20 @@ func (x *QuotaUsage) GetExceeded() bool {
 		return x.Exceeded
 	}
 	return false
+}
+
+func (x *QuotaUsage) GetNothingToEvict() bool {
+	if x != nil {
+		return x.NothingToEvict
+	}
+	return false
+}
+
+func (x *QuotaUsage) GetEvictedKeys() uint64 {
+	if x != nil {
+		return x.EvictedKeys
+	}
+	return 0
 }
 
 type ListQuotasRequest struct {
@@ -239,7 +266,7 @@ func (x *ListQuotasResponse) GetQuotas() []*QuotaUsage {
 type SetQuotaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Quota *Quota                 `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
-	// An existing quota keeps its limit.
+	// An existing quota stays as it is.
 	IfAbsent      bool `protobuf:"varint,2,opt,name=if_absent,json=ifAbsent,proto3" json:"if_absent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -293,6 +320,7 @@ type SetQuotaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The limit before the call, or 0 if there was no quota.
 	PreviousLimitBytes uint64 `protobuf:"varint,1,opt,name=previous_limit_bytes,json=previousLimitBytes,proto3" json:"previous_limit_bytes,omitempty"`
+	PreviousEvict      bool   `protobuf:"varint,2,opt,name=previous_evict,json=previousEvict,proto3" json:"previous_evict,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -332,6 +360,13 @@ func (x *SetQuotaResponse) GetPreviousLimitBytes() uint64 {
 		return x.PreviousLimitBytes
 	}
 	return 0
+}
+
+func (x *SetQuotaResponse) GetPreviousEvict() bool {
+	if x != nil {
+		return x.PreviousEvict
+	}
+	return false
 }
 
 type RemoveQuotaRequest struct {
@@ -431,18 +466,22 @@ func (x *RemoveQuotaResponse) GetPreviousLimitBytes() uint64 {
 	return 0
 }
 
-// QuotaSummary counts the quotas that need attention. It names no prefix, because the permission to view
-// the cluster does not include the names of keys.
+// QuotaSummary counts the quotas that evict or need attention. It names no prefix, because the permission
+// to view the cluster does not include the names of keys.
 type QuotaSummary struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Exceeded uint32                 `protobuf:"varint,1,opt,name=exceeded,proto3" json:"exceeded,omitempty"`
-	// Those that are used to 90 % or more, but not exceeded.
+	// Those that are used to 90 % or more, but not exceeded. An evicting quota counts only if it has nothing to evict.
 	NearlyFull uint32 `protobuf:"varint,2,opt,name=nearly_full,json=nearlyFull,proto3" json:"nearly_full,omitempty"`
 	// The first 16 etcd namespaces in each of these states. A node names only those that it leads.
 	FullNamespaces       []string `protobuf:"bytes,3,rep,name=full_namespaces,json=fullNamespaces,proto3" json:"full_namespaces,omitempty"`
 	NearlyFullNamespaces []string `protobuf:"bytes,4,rep,name=nearly_full_namespaces,json=nearlyFullNamespaces,proto3" json:"nearly_full_namespaces,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The quotas that are set to evict, those of them that have nothing to evict, and the sum of their evicted_keys.
+	Evicting       uint32 `protobuf:"varint,5,opt,name=evicting,proto3" json:"evicting,omitempty"`
+	NothingToEvict uint32 `protobuf:"varint,6,opt,name=nothing_to_evict,json=nothingToEvict,proto3" json:"nothing_to_evict,omitempty"`
+	EvictedKeys    uint64 `protobuf:"varint,7,opt,name=evicted_keys,json=evictedKeys,proto3" json:"evicted_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QuotaSummary) Reset() {
@@ -503,16 +542,38 @@ func (x *QuotaSummary) GetNearlyFullNamespaces() []string {
 	return nil
 }
 
+func (x *QuotaSummary) GetEvicting() uint32 {
+	if x != nil {
+		return x.Evicting
+	}
+	return 0
+}
+
+func (x *QuotaSummary) GetNothingToEvict() uint32 {
+	if x != nil {
+		return x.NothingToEvict
+	}
+	return 0
+}
+
+func (x *QuotaSummary) GetEvictedKeys() uint64 {
+	if x != nil {
+		return x.EvictedKeys
+	}
+	return 0
+}
+
 var File_admin_v1_quotas_proto protoreflect.FileDescriptor
 
 const file_admin_v1_quotas_proto_rawDesc = "" +
 	"\n" +
-	"\x15admin/v1/quotas.proto\x12\badmin.v1\"\\\n" +
+	"\x15admin/v1/quotas.proto\x12\badmin.v1\"r\n" +
 	"\x05Quota\x12\x1a\n" +
 	"\bdatabase\x18\x01 \x01(\rR\bdatabase\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x1f\n" +
 	"\vlimit_bytes\x18\x03 \x01(\x04R\n" +
-	"limitBytes\"\x8e\x01\n" +
+	"limitBytes\x12\x14\n" +
+	"\x05evict\x18\x04 \x01(\bR\x05evict\"\xdb\x01\n" +
 	"\n" +
 	"QuotaUsage\x12%\n" +
 	"\x05quota\x18\x01 \x01(\v2\x0f.admin.v1.QuotaR\x05quota\x12\x1d\n" +
@@ -521,26 +582,32 @@ const file_admin_v1_quotas_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\x03 \x01(\bR\n" +
 	"incomplete\x12\x1a\n" +
-	"\bexceeded\x18\x04 \x01(\bR\bexceeded\"\x13\n" +
+	"\bexceeded\x18\x04 \x01(\bR\bexceeded\x12(\n" +
+	"\x10nothing_to_evict\x18\x05 \x01(\bR\x0enothingToEvict\x12!\n" +
+	"\fevicted_keys\x18\x06 \x01(\x04R\vevictedKeys\"\x13\n" +
 	"\x11ListQuotasRequest\"B\n" +
 	"\x12ListQuotasResponse\x12,\n" +
 	"\x06quotas\x18\x01 \x03(\v2\x14.admin.v1.QuotaUsageR\x06quotas\"U\n" +
 	"\x0fSetQuotaRequest\x12%\n" +
 	"\x05quota\x18\x01 \x01(\v2\x0f.admin.v1.QuotaR\x05quota\x12\x1b\n" +
-	"\tif_absent\x18\x02 \x01(\bR\bifAbsent\"D\n" +
+	"\tif_absent\x18\x02 \x01(\bR\bifAbsent\"k\n" +
 	"\x10SetQuotaResponse\x120\n" +
-	"\x14previous_limit_bytes\x18\x01 \x01(\x04R\x12previousLimitBytes\"H\n" +
+	"\x14previous_limit_bytes\x18\x01 \x01(\x04R\x12previousLimitBytes\x12%\n" +
+	"\x0eprevious_evict\x18\x02 \x01(\bR\rpreviousEvict\"H\n" +
 	"\x12RemoveQuotaRequest\x12\x1a\n" +
 	"\bdatabase\x18\x01 \x01(\rR\bdatabase\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\"G\n" +
 	"\x13RemoveQuotaResponse\x120\n" +
-	"\x14previous_limit_bytes\x18\x01 \x01(\x04R\x12previousLimitBytes\"\xaa\x01\n" +
+	"\x14previous_limit_bytes\x18\x01 \x01(\x04R\x12previousLimitBytes\"\x93\x02\n" +
 	"\fQuotaSummary\x12\x1a\n" +
 	"\bexceeded\x18\x01 \x01(\rR\bexceeded\x12\x1f\n" +
 	"\vnearly_full\x18\x02 \x01(\rR\n" +
 	"nearlyFull\x12'\n" +
 	"\x0ffull_namespaces\x18\x03 \x03(\tR\x0efullNamespaces\x124\n" +
-	"\x16nearly_full_namespaces\x18\x04 \x03(\tR\x14nearlyFullNamespaces2\xe0\x01\n" +
+	"\x16nearly_full_namespaces\x18\x04 \x03(\tR\x14nearlyFullNamespaces\x12\x1a\n" +
+	"\bevicting\x18\x05 \x01(\rR\bevicting\x12(\n" +
+	"\x10nothing_to_evict\x18\x06 \x01(\rR\x0enothingToEvict\x12!\n" +
+	"\fevicted_keys\x18\a \x01(\x04R\vevictedKeys2\xe0\x01\n" +
 	"\x06Quotas\x12G\n" +
 	"\n" +
 	"ListQuotas\x12\x1b.admin.v1.ListQuotasRequest\x1a\x1c.admin.v1.ListQuotasResponse\x12A\n" +

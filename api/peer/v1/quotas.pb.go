@@ -27,8 +27,10 @@ type ExchangeUsageRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// The IDs of the quotas that the caller measures.
-	Quotas        []uint64        `protobuf:"fixed64,2,rep,packed,name=quotas,proto3" json:"quotas,omitempty"`
-	Replicas      []*ReplicaUsage `protobuf:"bytes,3,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Quotas   []uint64        `protobuf:"fixed64,2,rep,packed,name=quotas,proto3" json:"quotas,omitempty"`
+	Replicas []*ReplicaUsage `protobuf:"bytes,3,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	// By the ID of each evicting quota.
+	Evictions     map[uint64]*Evictions `protobuf:"bytes,4,rep,name=evictions,proto3" json:"evictions,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,6 +86,68 @@ func (x *ExchangeUsageRequest) GetReplicas() []*ReplicaUsage {
 	return nil
 }
 
+func (x *ExchangeUsageRequest) GetEvictions() map[uint64]*Evictions {
+	if x != nil {
+		return x.Evictions
+	}
+	return nil
+}
+
+// Evictions is what one node has done for a quota.
+type Evictions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The keys that it has evicted since it started.
+	Keys uint64 `protobuf:"varint,1,opt,name=keys,proto3" json:"keys,omitempty"`
+	// Its last attempt found too few keys that may be evicted.
+	Exhausted     bool `protobuf:"varint,2,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evictions) Reset() {
+	*x = Evictions{}
+	mi := &file_peer_v1_quotas_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evictions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evictions) ProtoMessage() {}
+
+func (x *Evictions) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_quotas_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evictions.ProtoReflect.Descriptor instead.
+func (*Evictions) Descriptor() ([]byte, []int) {
+	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Evictions) GetKeys() uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *Evictions) GetExhausted() bool {
+	if x != nil {
+		return x.Exhausted
+	}
+	return false
+}
+
 // ReplicaUsage is what the quotas use in the slots [from, to).
 type ReplicaUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -102,7 +166,7 @@ type ReplicaUsage struct {
 
 func (x *ReplicaUsage) Reset() {
 	*x = ReplicaUsage{}
-	mi := &file_peer_v1_quotas_proto_msgTypes[1]
+	mi := &file_peer_v1_quotas_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +178,7 @@ func (x *ReplicaUsage) String() string {
 func (*ReplicaUsage) ProtoMessage() {}
 
 func (x *ReplicaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_quotas_proto_msgTypes[1]
+	mi := &file_peer_v1_quotas_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +191,7 @@ func (x *ReplicaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaUsage.ProtoReflect.Descriptor instead.
 func (*ReplicaUsage) Descriptor() ([]byte, []int) {
-	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{1}
+	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ReplicaUsage) GetFrom() uint32 {
@@ -181,7 +245,7 @@ type ExchangeUsageResponse struct {
 
 func (x *ExchangeUsageResponse) Reset() {
 	*x = ExchangeUsageResponse{}
-	mi := &file_peer_v1_quotas_proto_msgTypes[2]
+	mi := &file_peer_v1_quotas_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +257,7 @@ func (x *ExchangeUsageResponse) String() string {
 func (*ExchangeUsageResponse) ProtoMessage() {}
 
 func (x *ExchangeUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_quotas_proto_msgTypes[2]
+	mi := &file_peer_v1_quotas_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +270,7 @@ func (x *ExchangeUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExchangeUsageResponse.ProtoReflect.Descriptor instead.
 func (*ExchangeUsageResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{2}
+	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ExchangeUsageResponse) GetTotals() []*QuotaTotal {
@@ -217,17 +281,20 @@ func (x *ExchangeUsageResponse) GetTotals() []*QuotaTotal {
 }
 
 type QuotaTotal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Quota         uint64                 `protobuf:"fixed64,1,opt,name=quota,proto3" json:"quota,omitempty"`
-	UsedBytes     uint64                 `protobuf:"varint,2,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
-	Incomplete    bool                   `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Quota      uint64                 `protobuf:"fixed64,1,opt,name=quota,proto3" json:"quota,omitempty"`
+	UsedBytes  uint64                 `protobuf:"varint,2,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	Incomplete bool                   `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// The part of used_bytes that is on exhausted nodes.
+	ExhaustedBytes uint64 `protobuf:"varint,4,opt,name=exhausted_bytes,json=exhaustedBytes,proto3" json:"exhausted_bytes,omitempty"`
+	EvictedKeys    uint64 `protobuf:"varint,5,opt,name=evicted_keys,json=evictedKeys,proto3" json:"evicted_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QuotaTotal) Reset() {
 	*x = QuotaTotal{}
-	mi := &file_peer_v1_quotas_proto_msgTypes[3]
+	mi := &file_peer_v1_quotas_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +306,7 @@ func (x *QuotaTotal) String() string {
 func (*QuotaTotal) ProtoMessage() {}
 
 func (x *QuotaTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_quotas_proto_msgTypes[3]
+	mi := &file_peer_v1_quotas_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +319,7 @@ func (x *QuotaTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaTotal.ProtoReflect.Descriptor instead.
 func (*QuotaTotal) Descriptor() ([]byte, []int) {
-	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{3}
+	return file_peer_v1_quotas_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QuotaTotal) GetQuota() uint64 {
@@ -276,15 +343,36 @@ func (x *QuotaTotal) GetIncomplete() bool {
 	return false
 }
 
+func (x *QuotaTotal) GetExhaustedBytes() uint64 {
+	if x != nil {
+		return x.ExhaustedBytes
+	}
+	return 0
+}
+
+func (x *QuotaTotal) GetEvictedKeys() uint64 {
+	if x != nil {
+		return x.EvictedKeys
+	}
+	return 0
+}
+
 var File_peer_v1_quotas_proto protoreflect.FileDescriptor
 
 const file_peer_v1_quotas_proto_rawDesc = "" +
 	"\n" +
-	"\x14peer/v1/quotas.proto\x12\apeer.v1\"z\n" +
+	"\x14peer/v1/quotas.proto\x12\apeer.v1\"\x98\x02\n" +
 	"\x14ExchangeUsageRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06quotas\x18\x02 \x03(\x06R\x06quotas\x121\n" +
-	"\breplicas\x18\x03 \x03(\v2\x15.peer.v1.ReplicaUsageR\breplicas\"\xa1\x01\n" +
+	"\breplicas\x18\x03 \x03(\v2\x15.peer.v1.ReplicaUsageR\breplicas\x12J\n" +
+	"\tevictions\x18\x04 \x03(\v2,.peer.v1.ExchangeUsageRequest.EvictionsEntryR\tevictions\x1aP\n" +
+	"\x0eEvictionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12(\n" +
+	"\x05value\x18\x02 \x01(\v2\x12.peer.v1.EvictionsR\x05value:\x028\x01\"=\n" +
+	"\tEvictions\x12\x12\n" +
+	"\x04keys\x18\x01 \x01(\x04R\x04keys\x12\x1c\n" +
+	"\texhausted\x18\x02 \x01(\bR\texhausted\"\xa1\x01\n" +
 	"\fReplicaUsage\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\rR\x02to\x12\x18\n" +
@@ -296,7 +384,7 @@ const file_peer_v1_quotas_proto_rawDesc = "" +
 	"incomplete\x18\x06 \x03(\bR\n" +
 	"incomplete\"D\n" +
 	"\x15ExchangeUsageResponse\x12+\n" +
-	"\x06totals\x18\x01 \x03(\v2\x13.peer.v1.QuotaTotalR\x06totals\"a\n" +
+	"\x06totals\x18\x01 \x03(\v2\x13.peer.v1.QuotaTotalR\x06totals\"\xad\x01\n" +
 	"\n" +
 	"QuotaTotal\x12\x14\n" +
 	"\x05quota\x18\x01 \x01(\x06R\x05quota\x12\x1d\n" +
@@ -304,7 +392,9 @@ const file_peer_v1_quotas_proto_rawDesc = "" +
 	"used_bytes\x18\x02 \x01(\x04R\tusedBytes\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x03 \x01(\bR\n" +
-	"incomplete2\\\n" +
+	"incomplete\x12'\n" +
+	"\x0fexhausted_bytes\x18\x04 \x01(\x04R\x0eexhaustedBytes\x12!\n" +
+	"\fevicted_keys\x18\x05 \x01(\x04R\vevictedKeys2\\\n" +
 	"\n" +
 	"QuotaUsage\x12N\n" +
 	"\rExchangeUsage\x12\x1d.peer.v1.ExchangeUsageRequest\x1a\x1e.peer.v1.ExchangeUsageResponseB1Z/github.com/ringfort/ringfort/api/peer/v1;peerv1b\x06proto3"
@@ -321,23 +411,27 @@ func file_peer_v1_quotas_proto_rawDescGZIP() []byte {
 	return file_peer_v1_quotas_proto_rawDescData
 }
 
-var file_peer_v1_quotas_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_peer_v1_quotas_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_peer_v1_quotas_proto_goTypes = []any{
 	(*ExchangeUsageRequest)(nil),  // 0: peer.v1.ExchangeUsageRequest
-	(*ReplicaUsage)(nil),          // 1: peer.v1.ReplicaUsage
-	(*ExchangeUsageResponse)(nil), // 2: peer.v1.ExchangeUsageResponse
-	(*QuotaTotal)(nil),            // 3: peer.v1.QuotaTotal
+	(*Evictions)(nil),             // 1: peer.v1.Evictions
+	(*ReplicaUsage)(nil),          // 2: peer.v1.ReplicaUsage
+	(*ExchangeUsageResponse)(nil), // 3: peer.v1.ExchangeUsageResponse
+	(*QuotaTotal)(nil),            // 4: peer.v1.QuotaTotal
+	nil,                           // 5: peer.v1.ExchangeUsageRequest.EvictionsEntry
 }
 var file_peer_v1_quotas_proto_depIdxs = []int32{
-	1, // 0: peer.v1.ExchangeUsageRequest.replicas:type_name -> peer.v1.ReplicaUsage
-	3, // 1: peer.v1.ExchangeUsageResponse.totals:type_name -> peer.v1.QuotaTotal
-	0, // 2: peer.v1.QuotaUsage.ExchangeUsage:input_type -> peer.v1.ExchangeUsageRequest
-	2, // 3: peer.v1.QuotaUsage.ExchangeUsage:output_type -> peer.v1.ExchangeUsageResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2, // 0: peer.v1.ExchangeUsageRequest.replicas:type_name -> peer.v1.ReplicaUsage
+	5, // 1: peer.v1.ExchangeUsageRequest.evictions:type_name -> peer.v1.ExchangeUsageRequest.EvictionsEntry
+	4, // 2: peer.v1.ExchangeUsageResponse.totals:type_name -> peer.v1.QuotaTotal
+	1, // 3: peer.v1.ExchangeUsageRequest.EvictionsEntry.value:type_name -> peer.v1.Evictions
+	0, // 4: peer.v1.QuotaUsage.ExchangeUsage:input_type -> peer.v1.ExchangeUsageRequest
+	3, // 5: peer.v1.QuotaUsage.ExchangeUsage:output_type -> peer.v1.ExchangeUsageResponse
+	5, // [5:6] is the sub-list for method output_type
+	4, // [4:5] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_quotas_proto_init() }
@@ -351,7 +445,7 @@ func file_peer_v1_quotas_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_quotas_proto_rawDesc), len(file_peer_v1_quotas_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -18,8 +18,11 @@ func (t *task) addQuotas(ctx context.Context, setting string) error {
 			if table.Limit(q.Scope) != 0 {
 				continue
 			}
-			var refusal error
-			if table, refusal = table.With(q); refusal != nil {
+			refusal := q.CheckStorable(t.o.Map().Level())
+			if refusal == nil {
+				table, refusal = table.With(q)
+			}
+			if refusal != nil {
 				t.o.Logger.Warn("a storage quota of the old primary cannot be added", "database", q.Database, "prefix", q.Prefix, "error", refusal)
 			}
 		}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/dustin/go-humanize"
-
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/internal/kverr"
@@ -22,7 +20,7 @@ func (s *Service) ListQuotas(context.Context, *adminv1.ListQuotasRequest) (*admi
 	resp := new(adminv1.ListQuotasResponse)
 	for _, u := range s.Usage() {
 		resp.Quotas = append(resp.Quotas, &adminv1.QuotaUsage{
-			Quota:     &adminv1.Quota{Database: uint32(u.Database), Prefix: []byte(u.Prefix), LimitBytes: u.Limit},
+			Quota:     &adminv1.Quota{Database: uint32(u.Database), Prefix: []byte(u.Prefix), LimitBytes: u.Limit, Evict: u.Evict},
 			UsedBytes: u.Bytes, Incomplete: u.Incomplete, Exceeded: u.Refusing,
 		})
 	}
@@ -31,7 +29,8 @@ func (s *Service) ListQuotas(context.Context, *adminv1.ListQuotasRequest) (*admi
 
 // SetQuota implements adminv1.QuotasServer.
 func (s *Service) SetQuota(ctx context.Context, req *adminv1.SetQuotaRequest) (*adminv1.SetQuotaResponse, error) {
-	q := prefixquota.Quota{Scope: scopeOf(req.GetQuota().GetDatabase(), req.GetQuota().GetPrefix()), Limit: req.GetQuota().GetLimitBytes()}
+	pb := req.GetQuota()
+	q := prefixquota.Quota{Scope: scopeOf(pb.GetDatabase(), pb.GetPrefix()), Limit: pb.GetLimitBytes(), Evict: pb.GetEvict()}
 	if err := q.Validate(); err != nil {
 		return nil, err
 	}
@@ -39,12 +38,15 @@ func (s *Service) SetQuota(ctx context.Context, req *adminv1.SetQuotaRequest) (*
 		if req.GetIfAbsent() && t.Limit(q.Scope) != 0 {
 			return t, nil
 		}
+		if err := q.CheckStorable(s.opts.Map().Level()); err != nil {
+			return t, err
+		}
 		return t.With(q)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &adminv1.SetQuotaResponse{PreviousLimitBytes: previous}, nil
+	return &adminv1.SetQuotaResponse{PreviousLimitBytes: previous.Limit, PreviousEvict: previous.Evict}, nil
 }
 
 // RemoveQuota implements adminv1.QuotasServer.
@@ -54,7 +56,7 @@ func (s *Service) RemoveQuota(ctx context.Context, req *adminv1.RemoveQuotaReque
 	if err != nil {
 		return nil, err
 	}
-	return &adminv1.RemoveQuotaResponse{PreviousLimitBytes: previous}, nil
+	return &adminv1.RemoveQuotaResponse{PreviousLimitBytes: previous.Limit}, nil
 }
 
 // scopeOf turns a database that is out of range into another invalid one.
@@ -62,37 +64,37 @@ func scopeOf(db uint32, prefix []byte) prefixquota.Scope {
 	return prefixquota.Scope{Database: database.Number(min(db, uint32(database.All))), Prefix: string(prefix)}
 }
 
-// change edits the quota of one scope, sends the new map to all nodes, and returns the previous limit.
-func (s *Service) change(ctx context.Context, scope prefixquota.Scope, edit func(prefixquota.Table) (prefixquota.Table, error)) (uint64, error) {
+// change edits the quota of one scope, sends the new map to all nodes, and returns the previous quota.
+func (s *Service) change(ctx context.Context, scope prefixquota.Scope, edit func(prefixquota.Table) (prefixquota.Table, error)) (previous prefixquota.Quota, err error) {
 	system, err := s.opts.Controller.Lead()
 	if err != nil {
-		return 0, err
+		return previous, err
 	}
 	before, after, err := system.ChangeQuotas(ctx, edit)
 	if err != nil {
-		return 0, err
+		return previous, err
 	}
-	previous := before.Limit(scope)
-	if limit := after.Limit(scope); limit != previous {
-		event := &adminv1.Event{Kind: catalog.EventQuota, Detail: describeChange(ctx, previous, limit)}
+	previous = before.Of(scope)
+	if current := after.Of(scope); current != previous {
+		event := &adminv1.Event{Kind: catalog.EventQuota, Detail: describeChange(ctx, previous, current)}
 		s.opts.Controller.RecordEvent(context.WithoutCancel(ctx), system, event)
 	}
 	if err := system.Publish(ctx); err != nil {
-		return 0, kverr.New(kverr.OutcomeUnknown, "the quota was stored, but this node could not send it to the others: %w", err)
+		return previous, kverr.New(kverr.OutcomeUnknown, "the quota was stored, but this node could not send it to the others: %w", err)
 	}
 	return previous, nil
 }
 
 // describeChange leaves out the prefix, because users who may read no key can see the events.
-func describeChange(ctx context.Context, previous, limit uint64) string {
+func describeChange(ctx context.Context, previous, current prefixquota.Quota) string {
 	var detail string
 	switch {
-	case previous == 0:
-		detail = fmt.Sprintf("a storage quota of %s was set", humanize.IBytes(limit))
-	case limit == 0:
-		detail = fmt.Sprintf("a storage quota of %s was removed", humanize.IBytes(previous))
+	case previous.Limit == 0:
+		detail = fmt.Sprintf("a storage quota of %s was set", current.Describe())
+	case current.Limit == 0:
+		detail = fmt.Sprintf("a storage quota of %s was removed", previous.Describe())
 	default:
-		detail = fmt.Sprintf("a storage quota was changed from %s to %s", humanize.IBytes(previous), humanize.IBytes(limit))
+		detail = fmt.Sprintf("a storage quota was changed from %s to %s", previous.Describe(), current.Describe())
 	}
 	if user := access.From(ctx).Name(); user != "" {
 		detail += " by " + user
