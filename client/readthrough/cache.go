@@ -1,39 +1,57 @@
 package readthrough
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/codec"
 )
 
-// Cache reads values of one type through a cluster. It is safe for concurrent use.
-type Cache[V any] struct {
+// warmStep is how many keys Warm holds in memory at a time.
+const warmStep = 4096
+
+// CacheOf reads values of type V by keys of type K through a cluster. It is safe for concurrent use.
+type CacheOf[K comparable, V any] struct {
 	client    *client.Client
-	cfg       Config[V]
+	cfg       ConfigOf[K, V]
+	codec     *codec.Codec[V]
+	memory    *memory[V]
 	flights   *flights
 	permits   *permits
 	suspects  *suspects
+	failures  *failures
+	marks     *marks
+	batcher   batcher
 	refreshes refreshes
 	outage    outage
+	counters  counters
 
 	usualRead, outageRead          []client.ReadOption
 	missTime, claimTime, storeTime atomic.Int64 // how long the latest request of each kind took
 	lastWarning                    atomic.Int64 // in seconds since 1970
-
-	loads, loadErrors, discarded, fallbacks, stale atomic.Uint64
 }
 
-// New returns a cache. It sends no request. Close the cache before its client.
-func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
+// Cache is a cache whose keys are strings.
+type Cache[V any] = CacheOf[string, V]
+
+// New is [NewOf] for keys that are strings.
+func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) { return NewOf(c, cfg) }
+
+// NewOf returns a cache. It sends no request. Close the cache before its client.
+func NewOf[K comparable, V any](c *client.Client, cfg ConfigOf[K, V]) (*CacheOf[K, V], error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	cfg.setDefaults()
+	if err := cfg.setDefaults(); err != nil {
+		return nil, err
+	}
 	readWithin := func(timeout time.Duration) []client.ReadOption {
 		opts := []client.ReadOption{client.Piecewise(), client.LeaseIfPresent(), client.ReadTimeout(timeout)}
 		if cfg.MaxStale > 0 {
@@ -41,138 +59,151 @@ func New[V any](c *client.Client, cfg Config[V]) (*Cache[V], error) {
 		}
 		return opts
 	}
-	return &Cache[V]{
-		client: c, cfg: cfg, flights: newFlights(), permits: newPermits(cfg.MaxLoads, cfg.LoadTimeout),
-		suspects:  newSuspects(cfg.MaxBatch, cfg.MaxLoads),
+	cache := &CacheOf[K, V]{
+		client: c, cfg: cfg, codec: codec.New(cfg.Encode, cfg.Decode, cfg.Version),
+		flights: newFlights(), permits: newPermits(cfg.MaxLoads, cfg.LoadTimeout), marks: newMarks(c, cfg.Prefix),
+		suspects: newSuspects(cfg.MaxBatch, cfg.MaxLoads), failures: newFailures(cfg.FailurePause),
 		usualRead: readWithin(cfg.ClusterTimeout), outageRead: readWithin(cfg.ClusterTimeout / outageDivisor),
-	}, nil
+	}
+	var err error
+	if cache.memory, err = cache.newMemory(); err != nil {
+		return nil, err
+	}
+	return cache, nil
 }
 
 // Get returns the value of a key from the client's memory, the cluster or the loader. Each caller gets
-// its own decoded copy. The error is [ErrNotFound], or wraps that of the loader, the client or ctx.
-// A load that has begun continues after ctx has ended, so that the next caller finds its result.
-func (c *Cache[V]) Get(ctx context.Context, key string) (value V, err error) {
-	l := c.find(ctx, key)
-	if l.kind == kindNotFound {
+// its own copy, unless [ConfigOf.Shared] is set. The error is [ErrNotFound], or wraps that of the loader,
+// the client or ctx. A load that has begun continues after ctx has ended, so that the next caller finds
+// its result.
+func (c *CacheOf[K, V]) Get(ctx context.Context, key K) (value V, err error) {
+	text := c.cfg.KeyText(key)
+	value, found := c.fromMemory(ctx, text)
+	if found == kindValue {
+		return value, nil
+	}
+	if found == kindAbsent {
+		l := &lookup{key: text, typedKey: key}
+		value = c.lookUpValues(ctx, []*lookup{l})[0]
+		found, err = l.kind, c.errorOf(l)
+	}
+	if found == kindNotFound {
 		err = ErrNotFound
-	} else {
-		value, err = c.decode(&l)
 	}
 	noteNotFound(ctx, err)
 	return value, err
 }
 
-func (c *Cache[V]) find(ctx context.Context, key string) lookup {
-	if c.flights.closed() {
-		return lookup{key: key, err: ErrClosed}
-	}
-	began := time.Now()
-	item, err := c.client.Get(ctx, c.cfg.Prefix+key, c.readOptions()...)
-	e, err := entryOf(&item, err)
-	if e.isAnswer() && !c.isExpired(e) && !c.needsRefresh(e) {
-		return lookup{key: key, entry: e, err: nil}
-	}
-	l := &lookup{key: key, entry: e, err: err}
-	if l.isAbsent() {
-		c.missTime.Store(int64(time.Since(began)))
-	}
-	c.resolve(ctx, []*lookup{l})
-	return *l
-}
-
-// GetMany is like Get for several keys, and loads the missing ones together if [Config.LoadMany] is set.
+// GetMany is like Get for several keys, and loads the missing ones together if [ConfigOf.LoadMany] is set.
 // The result leaves out the keys that the origin does not have, and is not a snapshot. If some keys fail,
 // it returns the others with the error of the first.
-func (c *Cache[V]) GetMany(ctx context.Context, keys []string) (values map[string]V, err error) {
+func (c *CacheOf[K, V]) GetMany(ctx context.Context, keys []K) (values map[K]V, err error) {
 	if c.flights.closed() {
 		return nil, fmt.Errorf("readthrough: get from %q: %w", c.cfg.Prefix, ErrClosed)
 	}
+	values = make(map[K]V, len(keys))
 	var lookups []*lookup
-	var stored []string
-	seen := make(map[string]bool, len(keys))
+	spellings := make(map[string][]K)
 	for _, key := range keys {
-		if !seen[key] {
-			seen[key] = true
-			lookups, stored = append(lookups, &lookup{key: key}), append(stored, c.cfg.Prefix+key)
+		text := c.cfg.KeyText(key)
+		if value, found := c.fromMemory(ctx, text); found == kindValue {
+			values[key] = value
+		} else if found == kindAbsent {
+			if spellings[text] == nil {
+				lookups = append(lookups, &lookup{key: text, typedKey: key})
+			}
+			spellings[text] = append(spellings[text], key)
 		}
 	}
-	began := time.Now()
-	items, readErr := c.client.GetMany(ctx, stored, c.readOptions()...)
-	for i, l := range lookups {
-		l.entry, l.err = entryOf(&items[i].Item, items[i].Err)
-	}
-	if readErr == nil && slices.ContainsFunc(lookups, (*lookup).isAbsent) {
-		c.missTime.Store(int64(time.Since(began)))
-	}
-	c.resolve(ctx, lookups)
-	values = make(map[string]V, len(lookups))
-	for _, l := range lookups {
-		if l.kind == kindNotFound {
-			continue
-		}
-		if value, failure := c.decode(l); failure == nil {
-			values[l.key] = value
-		} else if err == nil {
-			err = failure
+	for i, value := range c.lookUpValues(ctx, lookups) {
+		l := lookups[i]
+		err = cmp.Or(err, c.errorOf(l))
+		if l.err == nil && l.kind == kindValue {
+			for _, key := range spellings[l.key] {
+				values[key] = value
+			}
 		}
 	}
 	noteNotFound(ctx, err)
 	return values, err
 }
 
-func (c *Cache[V]) decode(l *lookup) (value V, err error) {
-	if l.err != nil {
-		return value, fmt.Errorf("readthrough: get %q: %w", c.cfg.Prefix+l.key, l.err)
+// Warm loads those of some keys that the cluster does not have, as GetMany would, but returns no values.
+// It stops at the first error. A key that the origin does not have is no error.
+func (c *CacheOf[K, V]) Warm(ctx context.Context, keys []K) error {
+	for part := range slices.Chunk(keys, warmStep) {
+		lookups := make([]*lookup, len(part))
+		for i, key := range part {
+			lookups[i] = &lookup{key: c.cfg.KeyText(key), typedKey: key}
+		}
+		c.lookUp(ctx, lookups)
+		for _, l := range lookups {
+			if l.err != nil && !errors.Is(l.err, ErrNotFound) {
+				return c.errorOf(l)
+			}
+		}
 	}
-	value, err = c.cfg.Decode(l.data)
+	return nil
+}
+
+// lookUpValues returns the decoded value of each lookup that has one. A stored value that does not
+// decode is a miss, since a custom codec may have changed without a new Version.
+func (c *CacheOf[K, V]) lookUpValues(ctx context.Context, lookups []*lookup) []V {
+	c.lookUp(ctx, lookups)
+	values := make([]V, len(lookups))
+	var bad []int
+	var again []*lookup
+	for i, l := range lookups {
+		if values[i] = c.decode(l); errors.Is(l.err, ErrBadEntry) && l.version != 0 {
+			bad, again = append(bad, i), append(again, l)
+		}
+	}
+	inParallel(len(again), func(i int) {
+		l := again[i]
+		c.counters.mismatches.Add(1)
+		c.warn("a stored value does not decode, so it is loaded again; change Version together with the codec", l.key, l.err)
+		_, _ = c.client.Delete(ctx, c.cfg.Prefix+l.key, client.IfVersion(l.version)) // if it stays, it fails again
+		*l = lookup{key: l.key, typedKey: l.typedKey}
+	})
+	c.resolve(ctx, again)
+	for _, i := range bad {
+		values[i] = c.decode(lookups[i])
+	}
+	return values
+}
+
+// decode fails the lookup if its value does not decode.
+func (c *CacheOf[K, V]) decode(l *lookup) (value V) {
+	if l.err != nil || l.kind != kindValue {
+		return value
+	}
+	value, err := c.codec.Decode(l.data)
 	if err != nil {
-		return value, fmt.Errorf("readthrough: get %q: %w: %w", c.cfg.Prefix+l.key, ErrBadEntry, err)
+		l.err = fmt.Errorf("%w: %w", ErrBadEntry, err)
 	}
-	return value, nil
+	return value
 }
 
-func (c *Cache[V]) readOptions() []client.ReadOption {
-	if c.outage.confirmed.Load() {
-		return c.outageRead
+func (c *CacheOf[K, V]) errorOf(l *lookup) error {
+	if l.err == nil {
+		return nil
 	}
-	return c.usualRead
+	return fmt.Errorf("readthrough: get %q: %w", c.cfg.Prefix+l.key, l.err)
 }
 
-// Invalidate removes keys, and keeps the loads in progress from being stored. Call it after the origin
-// has committed a change. If it fails, retry it: the old value may otherwise stay until its TTL ends.
-func (c *Cache[V]) Invalidate(ctx context.Context, keys ...string) error {
-	stored := make([]string, len(keys))
-	for i, key := range keys {
-		stored[i] = c.cfg.Prefix + key
-	}
-	if _, err := c.client.DeleteMany(ctx, stored); err != nil {
-		return fmt.Errorf("readthrough: invalidate: %w", err)
+// checkKey keeps a key that came from outside away from the marks and claims of other keys.
+func checkKey(key string) error {
+	if strings.HasPrefix(key, markFolder) || strings.HasPrefix(key, reloadFolder) {
+		return fmt.Errorf("%w: a key must not begin with %q or %q, which the cache uses itself", client.ErrInvalid, markFolder, reloadFolder)
 	}
 	return nil
 }
 
 // Close cancels the loads in progress and hands their keys to other processes. It does not wait for a
 // loader that ignores its context, and it does not close the client.
-func (c *Cache[V]) Close() { c.flights.close() }
+func (c *CacheOf[K, V]) Close() { c.flights.close() }
 
-// Stats counts the work of a cache. [client.Client.Stats] has the hits in memory.
-type Stats struct {
-	Loads      uint64 // calls of the loader, including refreshes
-	LoadErrors uint64 // loads that failed or timed out, other than with ErrNotFound
-	Discarded  uint64 // results that were not stored, because their key was invalidated or their claim had expired
-	Fallbacks  uint64 // loads because the cluster was unavailable
-	Stale      uint64 // expired values that were returned because of StaleIfError
-}
-
-// Stats returns the totals since New.
-func (c *Cache[V]) Stats() Stats {
-	return Stats{
-		Loads: c.loads.Load(), LoadErrors: c.loadErrors.Load(), Discarded: c.discarded.Load(),
-		Fallbacks: c.fallbacks.Load(), Stale: c.stale.Load(),
-	}
-}
-
-func (c *Cache[V]) warn(message, key string, err error) {
+func (c *CacheOf[K, V]) warn(message, key string, err error) {
 	if errors.Is(err, ErrClosed) || errors.Is(err, client.ErrCanceled) {
 		return
 	}

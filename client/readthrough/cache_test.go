@@ -241,11 +241,12 @@ func TestTheApplicationChoosesWhatAnOutageMeans(t *testing.T) {
 		w.cfg.LoadIfUnavailable = true
 		p := w.start()
 		p.want("old", 2*time.Second+loadTime)
-		p.want("old", 200*time.Millisecond+loadTime)
+		p.want("old", loadTime)
 		fault.Lift()
+		time.Sleep(time.Second)
 		w.value.Store("new")
 		p.want("new", loadTime)
-		if got, want := p.Stats(), (readthrough.Stats{Loads: 3, Fallbacks: 2}); got != want {
+		if got, want := p.Stats(), (readthrough.Stats{Misses: 3, Loads: 3, Fallbacks: 2}); got != want {
 			w.Errorf("the totals are %+v, want %+v", got, want)
 		}
 	})
@@ -267,7 +268,7 @@ func TestForeignDataIsNeitherServedNorOverwritten(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.LoadIfUnavailable = true
 		p := w.start()
-		for _, stored := range []string{"", `"text"`, "value:{"} {
+		for _, stored := range []string{"", `"text"`, "nothing:entry:1:0:0:0:9:short"} {
 			if _, err := p.client.Put(w.Context(), prefix+"k", []byte(stored)); err != nil {
 				w.Fatal(err)
 			}
@@ -308,6 +309,7 @@ func TestMistakesInTheConfigurationAreNamed(t *testing.T) {
 		"MaxBatch":      func(c *config) { c.MaxBatch = -1 },
 		"Jitter":        func(c *config) { c.Jitter = 10 },
 		"StaleIfError":  func(c *config) { c.StaleIfError = 30 },
+		"InDoubtTTL":    func(c *config) { c.InDoubtTTL = 30 },
 		"Decode":        func(c *config) { c.Encode = func(string) ([]byte, error) { return nil, nil } },
 	} {
 		cfg := config{Prefix: prefix, TTL: time.Minute, Load: new(world).load}

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
@@ -26,14 +27,17 @@ const (
 	pollEvery = 250 * time.Millisecond
 	// maxWatchedKeys is the limit of one watch.
 	maxWatchedKeys = 256
+
+	reloadFolder = ".reload/"
 )
 
 // claim is the right to store the result of one load.
 type claim struct {
 	client       *client.Client
-	key          string // with the prefix
-	id           string // shared by the claims of a batch
-	version      uint64 // of its first write
+	key          string      // with the prefix
+	id           string      // shared by the claims of a batch
+	version      uint64      // of its first write
+	renewed      atomic.Bool // or may have been, so its version says nothing
 	ttl          time.Duration
 	stopRenewing func()
 }
@@ -41,11 +45,11 @@ type claim struct {
 // reloadKey is where the right to replace one version of a value is claimed. A claim in the key itself
 // would take the value with it when it expires.
 func reloadKey(prefix, key string, version uint64) string {
-	return fmt.Sprintf("%s.reload/%.16x", prefix, sha256.Sum256(fmt.Appendf(nil, "%d %s", version, key)))
+	return fmt.Sprintf("%s%s%.16x", prefix, reloadFolder, sha256.Sum256(fmt.Appendf(nil, "%d %s", version, key)))
 }
 
 // claim fails with client.ErrConditionFailed if the key is no longer as the flight has seen it.
-func (c *Cache[V]) claim(ctx context.Context, f *flight, id string) (*claim, error) {
+func (c *CacheOf[K, V]) claim(ctx context.Context, f *flight, id string) (*claim, error) {
 	own := &claim{
 		client: c.client, key: f.claimKey, id: id,
 		ttl: max(minClaimTTL, writesPerClaimTTL*time.Duration(c.storeTime.Load())),
@@ -62,7 +66,7 @@ func (c *Cache[V]) claim(ctx context.Context, f *flight, id string) (*claim, err
 	limited, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
 	defer cancel()
 	began := time.Now()
-	r, err := c.client.Put(limited, own.key, own.mark(nil), unchanged, client.WithTTL(own.ttl))
+	r, err := c.client.Put(limited, own.key, own.value(nil), unchanged, client.WithTTL(own.ttl))
 	if f.reloads && clienterr.ClassOf(err) == clienterr.Full {
 		// The old value must still be replaced or removed, and its version guards that without a claim (RT2).
 		c.warn(noRoom, f.key, err)
@@ -73,35 +77,38 @@ func (c *Cache[V]) claim(ctx context.Context, f *flight, id string) (*claim, err
 		return nil, err
 	}
 	c.claimTime.Store(int64(time.Since(began)))
-	own.version, own.stopRenewing = r.Version, own.keepAlive(ctx)
+	own.version = r.Version
+	own.stopRenewing = own.keepAlive(ctx)
 	return own, nil
 }
 
-func (c *claim) mark(awaited []string) []byte {
-	return entry{kind: kindClaim, data: claimData(c.id, awaited)}.bytes()
-}
+func (c *claim) value(awaited []string) []byte { return []byte(claimStart + claimData(c.id, awaited)) }
 
-// isHeld compares only the ID, since renewals change the list after it.
+// isHeld compares only the ID of a claim that was renewed, since renewals change the list after it.
 func (c *claim) isHeld() []client.Compare {
-	start := string(kindClaim) + c.id
+	if !c.renewed.Load() {
+		return []client.Compare{client.VersionIs(c.key, c.version)}
+	}
+	start := claimStart + c.id
 	return []client.Compare{client.ValueAbove(c.key, []byte(start)), client.ValueBelow(c.key, []byte(start+"!"))}
 }
 
 // keepAlive renews the claim until it is lost or stop is called.
 func (c *claim) keepAlive(ctx context.Context) (stop func()) {
 	return spawn(ctx, func(ctx context.Context) {
-		stored := c.mark(nil) // nil while it is unknown
+		stored := c.value(nil) // nil while it is unknown
 		for pause(ctx, c.ttl/renewalsPerTTL) {
+			c.renewed.Store(true)
 			// After an error, the next renewal may still be in time. The store reports one that lasts.
-			mark := c.mark(waits.claimsAwaitedBy(c.id))
-			if bytes.Equal(mark, stored) { // Only this form passes a user's rate limit (UL3).
-				r, err := c.client.Txn().If(client.ValueIs(c.key, mark)).Then(client.OpExpire(c.key, c.ttl)).Commit(ctx)
+			value := c.value(waits.claimsAwaitedBy(c.id))
+			if bytes.Equal(value, stored) { // Only this form passes a user's rate limit (UL3).
+				r, err := c.client.Txn().If(client.ValueIs(c.key, value)).Then(client.OpExpire(c.key, c.ttl)).Commit(ctx)
 				if err != nil || r.Succeeded {
 					continue
 				}
 			}
-			r, err := c.client.Txn().If(c.isHeld()...).Then(client.OpPut(c.key, mark, client.WithTTL(c.ttl))).Commit(ctx)
-			if stored = mark; err != nil {
+			r, err := c.client.Txn().If(c.isHeld()...).Then(client.OpPut(c.key, value, client.WithTTL(c.ttl))).Commit(ctx)
+			if stored = value; err != nil {
 				stored = nil
 			} else if !r.Succeeded {
 				return

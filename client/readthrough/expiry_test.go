@@ -3,12 +3,14 @@ package readthrough_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringfort/ringfort/client"
+	"github.com/ringfort/ringfort/client/internal/codec"
 	"github.com/ringfort/ringfort/client/readthrough"
 )
 
@@ -40,7 +42,6 @@ func TestAnUnfinishedRefreshIsRetried(t *testing.T) {
 		"failed": func(p process) { p.w.value.Store("fail"); p.expect("old", 0) },
 		"closed": func(p process) { p.expect("old", 0); p.Close() },
 		"killed": func(p process) { p.w.value.Store("hang"); p.expect("old", 0); p.w.server.Disconnect(p.client) },
-		"0.5.0":  func(p process) { p.w.loads.Add(1); p.put(`refreshing:"old"`, client.KeepTTL()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -230,8 +231,8 @@ func TestRT6_AnInvalidatedValueIsNeverServedStale(t *testing.T) {
 	}
 }
 
-// Release 0.5.0 fails on any other prefix, and compares all that follows "loading:" and "nothing:".
-func TestEntriesStayCompatibleWithTheFirstRelease(t *testing.T) {
+// Release 0.9.0 fails on any other prefix, and would take what follows "value:" for its own type.
+func TestEntriesStayCompatibleWithTheLastRelease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		p := w.start()
 		p.put("loading:ID", client.WithTTL(time.Minute))
@@ -249,7 +250,8 @@ func TestEntriesStayCompatibleWithTheFirstRelease(t *testing.T) {
 			w.start().want("v", loadTime)
 			got = append(got, p.stored())
 		}
-		if want := []string{"nothing:" + id, `value:"v"`, `nothing:retained:1000000:0000000000000000:"v"`}; !slices.Equal(got, want) {
+		start := fmt.Sprint("nothing:entry:", codec.New[string](nil, nil, "").Shape())
+		if want := []string{"nothing:" + id, start + `:0:0:0:4:"v"`, start + `:0:1000000:0000000000000000:4:"v"`}; !slices.Equal(got, want) {
 			w.Errorf("got %q, want %q", got, want)
 		}
 	})

@@ -29,7 +29,7 @@ const (
 
 // fill finishes a batch of keys that a caller has missed. Those that take the same step stay together,
 // and none waits for another step, since a load may need any of them.
-func (c *Cache[V]) fill(ctx context.Context, flights []*flight) {
+func (c *CacheOf[K, V]) fill(ctx context.Context, flights []*flight) {
 	if !slices.ContainsFunc(flights, func(f *flight) bool { return !f.justMissed || f.lostRace }) {
 		for _, f := range flights {
 			f.claimKey = c.cfg.Prefix + f.key
@@ -41,7 +41,7 @@ func (c *Cache[V]) fill(ctx context.Context, flights []*flight) {
 	defer branches.Wait()
 	var changed <-chan struct{}
 	for {
-		c.inspect(ctx, flights, func(e entry) bool { return e.kind == kindRetained && !c.mayServe(e) })
+		c.inspect(ctx, flights, func(e entry) bool { return e.kind == kindMismatch || e.isAnswer() && !c.mayServe(e) })
 		var next [steps][]*flight
 		for _, f := range flights {
 			s := c.nextStep(f)
@@ -72,7 +72,7 @@ func (c *Cache[V]) fill(ctx context.Context, flights []*flight) {
 	}
 }
 
-func (c *Cache[V]) nextStep(f *flight) step {
+func (c *CacheOf[K, V]) nextStep(f *flight) step {
 	claimed, lostRace := f.holder.kind == kindClaim, f.lostRace
 	id := f.holder.claimID()
 	deadlock := !waits.awaitClaims(f, f.holder.blockingClaims())
@@ -82,6 +82,8 @@ func (c *Cache[V]) nextStep(f *flight) step {
 		return stepFail
 	case f.seen.isAnswer() && !f.reloads:
 		return stepFinish
+	case f.seen.kind == kindChanging:
+		return stepLoadUnclaimed
 	case f.seen.kind == kindFoundNothing && f.awaited != "" && id == f.awaited:
 		f.seen.entry = entry{kind: kindNotFound}
 		return stepFinish
@@ -99,7 +101,7 @@ func (c *Cache[V]) nextStep(f *flight) step {
 }
 
 // inspect reads the keys of flights, and the reload claims of the values that are due.
-func (c *Cache[V]) inspect(ctx context.Context, flights []*flight, due func(entry) bool) {
+func (c *CacheOf[K, V]) inspect(ctx context.Context, flights []*flight, due func(entry) bool) {
 	var reloads []*flight
 	var claimKeys []string
 	stored := c.storedKeys(flights)
@@ -116,7 +118,7 @@ func (c *Cache[V]) inspect(ctx context.Context, flights []*flight, due func(entr
 	}
 }
 
-func (c *Cache[V]) storedKeys(flights []*flight) []string {
+func (c *CacheOf[K, V]) storedKeys(flights []*flight) []string {
 	stored := make([]string, len(flights))
 	for i, f := range flights {
 		stored[i] = c.cfg.Prefix + f.key
@@ -125,14 +127,14 @@ func (c *Cache[V]) storedKeys(flights []*flight) []string {
 }
 
 // read is a linearizable read, which also fills the client's cache.
-func (c *Cache[V]) read(ctx context.Context, stored ...string) []result {
+func (c *CacheOf[K, V]) read(ctx context.Context, stored ...string) []result {
 	if len(stored) == 0 {
 		return nil
 	}
 	asOf, results := c.flights.now(), make([]result, len(stored))
 	items, _ := c.client.GetMany(ctx, stored, client.Piecewise(), client.LeaseIfPresent(), client.ReadTimeout(c.cfg.ClusterTimeout)) // each has its error
 	for i := range items {
-		e, err := entryOf(&items[i].Item, items[i].Err)
+		e, err := entryOf(&items[i].Item, items[i].Err, c.codec.Shape())
 		results[i] = result{entry: e, err: err, asOf: asOf}
 	}
 	return results
@@ -141,7 +143,7 @@ func (c *Cache[V]) read(ctx context.Context, stored ...string) []result {
 // claimAndLoad loads the keys of a batch that it can claim. It passes on those that have changed since
 // they were inspected, and those that the cluster has failed. It waits for a permit first, so that a busy
 // process leaves the keys to others.
-func (c *Cache[V]) claimAndLoad(ctx context.Context, batch []*flight, onLost, onError work) {
+func (c *CacheOf[K, V]) claimAndLoad(ctx context.Context, batch []*flight, onLost, onError work) {
 	setAtOrigin(batch, true) // only running loaders hold permits for long
 	p, err := c.permits.acquire(ctx, batch)
 	if err != nil {
@@ -186,7 +188,7 @@ func (c *Cache[V]) claimAndLoad(ctx context.Context, batch []*flight, onLost, on
 
 // gatherClaims receives up to n flights. It gives up on claims that take much longer than others do, so
 // that a failing shard holds up neither the permit nor the rest of the batch.
-func (c *Cache[V]) gatherClaims(tried <-chan *flight, n int) (flights []*flight) {
+func (c *CacheOf[K, V]) gatherClaims(tried <-chan *flight, n int) (flights []*flight) {
 	for began := time.Now(); len(flights) < n; {
 		select {
 		case f := <-tried:

@@ -19,6 +19,8 @@ type result struct {
 	err  error
 	asOf moment
 	ttl  time.Duration // for which a loaded entry is to be stored
+	// blamed are the keys of a batch that has failed as a whole. Any of them may be the cause.
+	blamed []string
 }
 
 // flight is the work on one key that the callers of a process share.
@@ -27,6 +29,7 @@ type flight struct {
 	result
 
 	key      string
+	typedKey any // as its first caller has passed it
 	demand   demand
 	blockers blockers
 	// atOrigin is set while the flight waits for a loader, here or in another process, and stays set if
@@ -48,7 +51,9 @@ type flight struct {
 // work finishes up to MaxBatch flights.
 type work func(context.Context, []*flight)
 
-func newFlight(key string) *flight { return &flight{key: key, done: make(chan struct{})} }
+func newFlight(l *lookup) *flight {
+	return &flight{key: l.key, typedKey: l.typedKey, done: make(chan struct{})}
+}
 
 func setAtOrigin(batch []*flight, at bool) {
 	for _, f := range batch {
@@ -94,19 +99,19 @@ func (fs *flights) now() moment { return moment(fs.clock.Add(1)) }
 func (fs *flights) failure(err error) result { return result{err: err, asOf: fs.now()} }
 
 // join returns the flight of a key. If that is a new one, the caller must launch it.
-func (fs *flights) join(key string) (f *flight, started bool, err error) {
+func (fs *flights) join(l *lookup) (f *flight, started bool, err error) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	switch {
 	case fs.closed():
 		return nil, false, ErrClosed
-	case fs.byKey[key] != nil:
-		return fs.byKey[key], false, nil
+	case fs.byKey[l.key] != nil:
+		return fs.byKey[l.key], false, nil
 	case len(fs.byKey) >= maxFlights:
 		return nil, false, ErrTooManyLoads
 	}
-	f = newFlight(key)
-	fs.byKey[key] = f
+	f = newFlight(l)
+	fs.byKey[l.key] = f
 	return f, true, nil
 }
 

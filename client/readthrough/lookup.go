@@ -1,27 +1,91 @@
 package readthrough
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
+
+	"github.com/ringfort/ringfort/client"
 )
 
 // lookup is one caller's read of one key.
 type lookup struct {
-	key string
+	key      string
+	typedKey any
 	entry
-	err      error
-	atOrigin bool // as in the last flight that it has waited for
+	err            error
+	atOrigin       bool // as in the last flight that it has waited for
+	sharedFailures int  // how many of those flights have failed together with the keys of other callers
 }
 
 func (l *lookup) isAbsent() bool { return l.err == nil && l.kind == kindAbsent }
 
+// lookUp gives each lookup an answer or a final error.
+func (c *CacheOf[K, V]) lookUp(ctx context.Context, lookups []*lookup) {
+	var valid []*lookup
+	for _, l := range lookups {
+		if c.flights.closed() {
+			l.err = ErrClosed
+		} else if l.err = checkKey(l.key); l.err == nil {
+			valid = append(valid, l)
+		}
+	}
+	if len(valid) == 0 {
+		return
+	}
+	c.batcher.callers.Add(1)
+	defer c.batcher.callers.Add(-1)
+	began := time.Now()
+	for i, r := range c.readFirst(ctx, valid) {
+		l := valid[i]
+		l.entry, l.err = entryOf(&r.Item, r.Err, c.codec.Shape())
+		c.countRead(l, r.Item.Served.By)
+	}
+	if !slices.ContainsFunc(valid, func(l *lookup) bool { return l.err != nil }) && slices.ContainsFunc(valid, (*lookup).isAbsent) {
+		c.missTime.Store(int64(time.Since(began)))
+	}
+	c.resolve(ctx, valid)
+}
+
+// readFirst reads keys at the level that the configuration allows.
+func (c *CacheOf[K, V]) readFirst(ctx context.Context, lookups []*lookup) []client.GetResult {
+	if c.skipsCluster(lookups[0].key) {
+		return slices.Repeat([]client.GetResult{{Err: errClusterDown}}, len(lookups))
+	}
+	if len(lookups) == 1 { // Unlike GetMany, Get shares one request among concurrent callers.
+		item, err := c.client.Get(ctx, c.cfg.Prefix+lookups[0].key, c.readOptions()...)
+		return []client.GetResult{{Item: item, Err: err}}
+	}
+	stored := make([]string, len(lookups))
+	for i, l := range lookups {
+		stored[i] = c.cfg.Prefix + l.key
+	}
+	results, _ := c.client.GetMany(ctx, stored, c.readOptions()...) // each has its error
+	return results
+}
+
+func (c *CacheOf[K, V]) countRead(l *lookup, by client.ServedBy) {
+	inMemory := by == client.ServedByCache || by == client.ServedByLease
+	if c.cfg.LoadIfUnavailable && l.err == nil && !inMemory {
+		c.outage.noteAnswer()
+	}
+	switch {
+	case !c.mayServe(l.entry):
+		c.counters.misses.Add(1)
+	case inMemory:
+		c.counters.memoryHits.Add(1)
+	default:
+		c.counters.clusterHits.Add(1)
+	}
+	if l.kind == kindMismatch {
+		c.counters.mismatches.Add(1)
+	}
+}
+
 // resolve replaces the results of a caller's first reads with answers or final errors.
-func (c *Cache[V]) resolve(ctx context.Context, lookups []*lookup) {
+func (c *CacheOf[K, V]) resolve(ctx context.Context, lookups []*lookup) {
 	var missing, expired, unavailable []*lookup
 	for _, l := range lookups {
 		switch {
@@ -31,10 +95,10 @@ func (c *Cache[V]) resolve(ctx context.Context, lookups []*lookup) {
 		case l.err == nil:
 			missing = append(missing, l)
 		case c.mayFallBack(l.err) && isOverdue(ctx): // the cause may be the caller's own deadline
-			c.probe(ctx, l.key, false)
+			c.probe(l.key, false)
 			l.err = fmt.Errorf("%w; no time was left for the loader, so consider a shorter ClusterTimeout", l.err)
 		case c.mayFallBack(l.err):
-			c.probe(ctx, l.key, true)
+			c.probe(l.key, true)
 			unavailable = append(unavailable, l)
 		}
 	}
@@ -47,99 +111,19 @@ func (c *Cache[V]) resolve(ctx context.Context, lookups []*lookup) {
 		others.Go(func() { c.reloadOrServeStale(ctx, expired) })
 	}
 	if len(unavailable) > 0 {
-		others.Go(func() { c.share(ctx, unavailable, c.fallBack(unavailable[0].err)) })
+		others.Go(func() { c.share(ctx, unavailable, unavailable[0].err) })
 	}
-	c.share(ctx, missing, c.fill)
+	c.share(ctx, missing, nil)
 	others.Wait()
 
-	var due []string
+	var due []*lookup
 	for _, l := range lookups {
 		if c.cfg.StaleIfError > 0 && c.isExpired(l.entry) {
-			c.stale.Add(1)
+			c.counters.stale.Add(1)
 		}
 		if l.version != 0 && c.needsRefresh(l.entry) {
-			due = append(due, l.key)
+			due = append(due, l)
 		}
 	}
-	c.startRefresh(ctx, due...)
-}
-
-// share resolves lookups by joining the flights of their keys or starting some. A second flight begins
-// after the caller has arrived, so nobody needs a third. It takes only as many keys at a time as can be
-// loaded at once, so that a large read neither fills the queue nor times out in it.
-func (c *Cache[V]) share(ctx context.Context, lookups []*lookup, w work) {
-	arrived, outer := c.flights.now(), callOf(ctx)
-	batches := max(1, min(c.cfg.MaxLoads, min(c.permits.maxKeys, maxFlights/4)/c.cfg.MaxBatch))
-	justRead := c.cfg.MaxStale == 0
-	for open := range slices.Chunk(lookups, batches*c.cfg.MaxBatch) {
-		for first := true; len(open) > 0; first = false {
-			joined := c.join(ctx, open, w, justRead)
-			open, justRead = nil, false
-			for _, j := range joined {
-				f, l := j.flight, j.lookup
-				switch {
-				case !f.wait(ctx):
-					l.err = ctx.Err()
-				case errors.Is(f.err, ErrLoadTimeout) && first && !j.started: // takes over
-					open = append(open, l)
-				case f.err != nil && c.flights.closed():
-					l.err = ErrClosed
-				case f.asOf > arrived:
-					l.entry, l.err = f.entry, f.err
-					l.data = bytes.Clone(f.data)
-				default:
-					open = append(open, l)
-				}
-				l.atOrigin = f.atOrigin.Load()
-				c.permits.removeCaller(&f.demand)
-				waits.leaveFlight(outer, f)
-			}
-		}
-	}
-}
-
-// joinedFlight is a lookup that waits.
-type joinedFlight struct {
-	lookup  *lookup
-	flight  *flight
-	started bool
-}
-
-// join gives each lookup a flight or an error.
-func (c *Cache[V]) join(ctx context.Context, lookups []*lookup, w work, justRead bool) (joined []joinedFlight) {
-	outer := callOf(ctx)
-	var started, repeated []*flight
-	for _, l := range lookups {
-		j, absent := joinedFlight{lookup: l}, justRead && l.isAbsent()
-		if l.entry, l.err = (entry{}), cmp.Or(ctx.Err(), outer.checkCycle(c.flights, l.key)); l.err != nil {
-			continue
-		}
-		if j.flight, j.started, l.err = c.flights.join(l.key); l.err != nil {
-			l.atOrigin = errors.Is(l.err, ErrTooManyLoads)
-			continue
-		}
-		if j.started {
-			j.flight.justMissed = absent
-			started = append(started, j.flight)
-		}
-		if !waits.awaitFlight(outer, j.flight) {
-			j.flight, j.started = newFlight(l.key), true
-			waits.awaitFlight(outer, j.flight)
-			repeated = append(repeated, j.flight)
-		}
-		c.permits.addCaller(ctx, &j.flight.demand, outer != nil)
-		joined = append(joined, j)
-	}
-	for _, batch := range batchesOf(c.suspects, started, func(f *flight) string { return f.key }) {
-		c.flights.launch(ctx, batch, w)
-	}
-	if size := len(repeated); size > 0 {
-		if size >= len(outer.keys) {
-			size = 1 // Repeated batches must shrink, or a cycle would never show.
-		}
-		for batch := range slices.Chunk(repeated, min(size, c.cfg.MaxBatch)) {
-			c.flights.launch(ctx, batch, c.loadUnclaimed)
-		}
-	}
-	return joined
+	c.startRefresh(ctx, due)
 }

@@ -68,9 +68,10 @@ func ring(size int) func(string) string {
 }
 
 func TestRT5_AThousandColdKeysWithNestedLoads(t *testing.T) {
-	for _, processes := range []int{1, 3} {
+	for _, c := range []struct{ processes, maxBatch, mostLoads int }{{1, 1, 1000}, {3, 1, 1000}, {1, 100, 2000}, {3, 100, 2000}} {
 		inWorld(t, func(w *world) {
-			w.cfg.MaxLoads = 256
+			processes := c.processes
+			w.cfg.MaxLoads, w.cfg.MaxBatch = 256, c.maxBatch
 			var all []process
 			for range processes {
 				all = append(all, w.startNested(tree(4), nil))
@@ -81,7 +82,11 @@ func TestRT5_AThousandColdKeysWithNestedLoads(t *testing.T) {
 					synctest.Wait() // so that parents queue behind their children
 				}
 			}
-			w.wantLoads(1000)
+			w.callers.Wait()
+			// A batch of several callers can have both a key and its parent, which is then loaded again.
+			if n := int(w.loads.Load()); n < 1000 || n > c.mostLoads {
+				w.Errorf("%+v: the origin was asked for %d keys", c, n)
+			}
 		})
 	}
 }

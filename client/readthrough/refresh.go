@@ -9,19 +9,15 @@ import (
 )
 
 // needsRefresh reports whether a read that is served an entry should load it again in the background.
-func (c *Cache[V]) needsRefresh(e entry) bool {
+func (c *CacheOf[K, V]) needsRefresh(e entry) bool {
 	if e.failedAt != 0 {
 		return c.sinceFailure(e) >= c.cfg.retryPause()
 	}
-	if c.cfg.RefreshBefore == 0 || !e.isAnswer() || e.kind == kindNotFound {
+	if c.cfg.RefreshBefore == 0 || e.kind != kindValue {
 		return false
 	}
-	// A value with a short TTL must not be due as soon as it is stored. A marked one leaves half of its
-	// time to the process that has marked it. A version is the shard time of its write.
-	share := 0.5
-	if e.kind != kindRefreshing {
-		share = max(share, float64(c.cfg.RefreshBefore)/float64(c.cfg.TTL))
-	}
+	// A value with a short TTL must not be due as soon as it is stored. A version is the shard time of its write.
+	share := max(0.5, float64(c.cfg.RefreshBefore)/float64(c.cfg.TTL))
 	life := e.expires.Sub(time.UnixMicro(int64(e.version)))
 	return e.expires.Sub(c.client.ShardTime()) <= min(c.cfg.RefreshBefore, time.Duration(share*float64(life)))
 }
@@ -33,28 +29,32 @@ type refreshes struct {
 }
 
 // startRefresh skips the keys that have a refresh already. It leaves half of the permits to misses.
-func (c *Cache[V]) startRefresh(ctx context.Context, keys ...string) {
-	for _, keys := range batchesOf(c.suspects, keys, func(key string) string { return key }) {
+func (c *CacheOf[K, V]) startRefresh(ctx context.Context, due []*lookup) {
+	if len(due) == 0 {
+		return
+	}
+	ctx = withCall(c.detach(ctx), nil)
+	for _, part := range batchesOf(c.suspects, due, func(l *lookup) string { return l.key }) {
 		if 2*c.refreshes.batches.Load() >= int64(c.cfg.MaxLoads) || 2*c.refreshes.size.Load() >= int64(c.permits.maxKeys) {
 			return
 		}
 		var batch []*flight
-		for _, key := range keys {
-			if _, running := c.refreshes.keys.LoadOrStore(key, nil); !running {
-				batch = append(batch, newFlight(key))
+		for _, l := range part {
+			if _, running := c.refreshes.keys.LoadOrStore(l.key, nil); !running {
+				batch = append(batch, newFlight(l))
 			}
 		}
 		if len(batch) > 0 {
 			c.refreshes.batches.Add(1)
 			c.refreshes.size.Add(int64(len(batch)))
-			c.flights.start(withCall(ctx, nil), func(ctx context.Context) { c.refresh(ctx, batch) })
+			c.flights.start(ctx, func(ctx context.Context) { c.refresh(ctx, batch) })
 		}
 	}
 }
 
 // refresh loads keys again while their values are still served. It leaves nothing in the cluster that
 // outlasts its claims, so a later read retries it however it has ended.
-func (c *Cache[V]) refresh(ctx context.Context, batch []*flight) {
+func (c *CacheOf[K, V]) refresh(ctx context.Context, batch []*flight) {
 	c.inspect(ctx, batch, c.needsRefresh)
 	var free []*flight
 	for _, f := range batch {

@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// isExpired reports whether a retained value has outlived its TTL. The cluster removes all other entries.
-func (c *Cache[V]) isExpired(e entry) bool {
-	return e.kind == kindRetained && !c.client.ShardTime().Before(e.expires)
+// isExpired reports whether an answer has outlived its TTL.
+func (c *CacheOf[K, V]) isExpired(e entry) bool {
+	return e.outlivesTTL() && !c.client.ShardTime().Before(e.expires)
 }
 
 // isUsableIfError applies this cache's StaleIfError, which may be shorter than that of the entry's writer.
-func (c *Cache[V]) isUsableIfError(e entry) bool {
-	return e.isAnswer() && (e.kind != kindRetained || c.client.ShardTime().Before(e.expires.Add(c.cfg.StaleIfError)))
+func (c *CacheOf[K, V]) isUsableIfError(e entry) bool {
+	return e.isAnswer() && !c.isExpired(e) || e.kind == kindValue && c.client.ShardTime().Before(e.expires.Add(c.cfg.StaleIfError))
 }
 
 // mayServe reports whether an entry answers a read without a load. A failure counts until the next
 // attempt can have ended, so that callers wait only once for an origin that hangs.
-func (c *Cache[V]) mayServe(e entry) bool {
+func (c *CacheOf[K, V]) mayServe(e entry) bool {
 	if !c.isExpired(e) {
 		return e.isAnswer()
 	}
 	return e.failedAt != 0 && c.sinceFailure(e)-2*maxRetryPause < c.cfg.LoadTimeout && c.isUsableIfError(e)
 }
 
-func (c *Cache[V]) sinceFailure(e entry) time.Duration {
+func (c *CacheOf[K, V]) sinceFailure(e entry) time.Duration {
 	return c.client.ShardTime().Sub(time.UnixMicro(e.failedAt))
 }
 
@@ -36,14 +36,14 @@ func isOriginFailure(err error) bool {
 
 // reloadOrServeStale resolves lookups that have found expired values. After a failure it reads them again,
 // since they may have been invalidated meanwhile (RT6). It saves a fifth of the caller's time for that.
-func (c *Cache[V]) reloadOrServeStale(ctx context.Context, lookups []*lookup) {
+func (c *CacheOf[K, V]) reloadOrServeStale(ctx context.Context, lookups []*lookup) {
 	shorter := ctx
 	if deadline, limited := ctx.Deadline(); limited {
 		var cancel context.CancelFunc
 		shorter, cancel = context.WithDeadline(ctx, deadline.Add(-time.Until(deadline)/5))
 		defer cancel()
 	}
-	c.share(shorter, lookups, c.fill)
+	c.share(shorter, lookups, nil)
 	var failed, unfinished []*lookup
 	var stored []string
 	for _, l := range lookups {
@@ -62,5 +62,5 @@ func (c *Cache[V]) reloadOrServeStale(ctx context.Context, lookups []*lookup) {
 			unfinished = append(unfinished, l)
 		}
 	}
-	c.share(ctx, unfinished, c.fill)
+	c.share(ctx, unfinished, nil)
 }

@@ -11,9 +11,12 @@ import (
 	"github.com/ringfort/ringfort/client/internal/clienterr"
 )
 
+// maxSharedBytes limits the values of two shapes in one key, to stay within the limit of a value.
+const maxSharedBytes = 1<<20 - 1<<10
+
 // endClaim stores the result of a flight or else releases its claim. It reports whether the key is known
 // not to have been invalidated.
-func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current bool) {
+func (c *CacheOf[K, V]) endClaim(ctx context.Context, f *flight, r result) (current bool) {
 	defer f.claim.stopRenewing()
 	if !f.reloads {
 		f.claim.stopRenewing() // On a busy cluster, renewals would only queue behind the next write.
@@ -21,10 +24,10 @@ func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current b
 	originFailed := r.err != nil && ctx.Err() == nil && isOriginFailure(r.err)
 	switch {
 	case r.err == nil:
-		current, err := c.store(ctx, f, c.writeOf(f, r))
+		current, err := c.storeResult(ctx, f, r)
 		if err == nil {
 			if !current {
-				c.discarded.Add(1)
+				c.counters.discarded.Add(1)
 			}
 			return current
 		}
@@ -34,13 +37,13 @@ func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current b
 				c.warn("an expired value could not be deleted", f.key, err)
 			}
 		}
-	case errors.Is(r.err, ErrNotFound) && f.seen.kind == kindRetained: // A later outage must not bring it back.
+	case errors.Is(r.err, ErrNotFound) && f.seen.outlivesTTL(): // A later outage must not bring it back.
 		current, err := c.store(ctx, f, client.OpDelete(c.cfg.Prefix+f.key))
 		if err == nil {
 			return current
 		}
 		c.warn("the old value of a missing key could not be deleted", f.key, err)
-	case originFailed && f.seen.kind == kindRetained:
+	case originFailed && f.seen.kind == kindValue && f.seen.outlivesTTL():
 		c.warn("a value could not be loaded again, so the old one is retained", f.key, r.err)
 		failed := f.seen.entry
 		failed.failedAt = c.client.ShardTime().UnixMicro()
@@ -60,44 +63,80 @@ func (c *Cache[V]) endClaim(ctx context.Context, f *flight, r result) (current b
 	return held && !f.reloads
 }
 
-// jitterOf returns the share by which the TTLs of a batch are shortened, given its first flight. It is
-// the same for all keys, so that they are loaded together again.
-func (c *Cache[V]) jitterOf(f *flight) float64 {
-	if f.claim == nil {
-		return 0
-	}
-	return c.cfg.Jitter * rand.New(rand.NewPCG(f.claim.version, uint64(crc32.ChecksumIEEE([]byte(c.cfg.Prefix+f.key))))).Float64()
+// jitterOf returns the share by which TTLs are shortened, given the time and the first key of a write. It
+// is the same for all keys of a batch, so that they are loaded together again.
+func (c *CacheOf[K, V]) jitterOf(version uint64, key string) float64 {
+	return c.cfg.Jitter * rand.New(rand.NewPCG(version, uint64(crc32.ChecksumIEEE([]byte(c.cfg.Prefix+key))))).Float64()
 }
 
-// writeOf returns the operation that stores the result of a load.
-func (c *Cache[V]) writeOf(f *flight, r result) client.Op {
-	stored, e, ttl := c.cfg.Prefix+f.key, r.entry, r.ttl
+// storeResult stores the result of a load as far as the key's mark allows: in full without one, not at all
+// while it is live, and otherwise only briefly, since a commit may still arrive (RT11).
+func (c *CacheOf[K, V]) storeResult(ctx context.Context, f *flight, r result) (current bool, err error) {
+	key := c.cfg.Prefix + f.key
 	switch {
-	case e.kind == kindNotFound && ttl == 0:
-		e, ttl = entry{kind: kindFoundNothing, data: claimData(f.claim.id, nil)}, minClaimTTL
-	case ttl <= 0:
-		return client.OpDelete(stored)
-	case e.kind == kindValue && c.cfg.StaleIfError > 0:
-		e.kind, e.retention = kindRetained, min(c.cfg.StaleIfError, maxTTL-ttl)
+	case r.kind == kindNotFound && r.ttl == 0:
+		return c.store(ctx, f, client.OpPut(key, []byte(nothingStart+claimData(f.claim.id, nil)), client.WithTTL(minClaimTTL)))
+	case r.ttl <= 0:
+		return c.store(ctx, f, client.OpDelete(key))
+	}
+	if other := f.seen.other; other != nil && !c.isExpired(*other) && len(r.data)+len(other.data) <= maxSharedBytes {
+		r.other = other
+	}
+	mark, guard := markKey(c.cfg.Prefix, f.key), c.guardOf(f)
+	unmarked := c.client.Txn().If(guard...).If(client.KeyAbsent(mark)).Then(c.putAnswer(key, r)).Else(client.OpGet(mark))
+	outcome, err := c.commit(ctx, unmarked)
+	if err != nil || outcome.FailedCompare <= len(guard) {
+		return outcome.Succeeded, err
+	}
+	if !outcome.ResultsLost {
+		if until := parseWriters(outcome.Results[0].Value).liveUntil(); until.After(c.client.ShardTime()) {
+			return c.store(ctx, f, client.OpPut(key, []byte(changingStart), expiringAt(until)))
+		}
+	}
+	if f.claim.version == 0 { // Without a claim, nothing says when the load began.
+		return c.store(ctx, f, client.OpDelete(key))
+	}
+	// The claim's version is a shard time before the load, so no delay of this process can extend the TTL.
+	expires := time.UnixMicro(int64(f.claim.version)).Add(min(r.ttl, c.cfg.InDoubtTTL))
+	r.shape, r.other = c.codec.Shape(), nil
+	return c.store(ctx, f, client.OpPut(key, r.bytes(), expiringAt(expires)))
+}
+
+// putAnswer returns the operation that stores a value or an absence for its whole TTL.
+func (c *CacheOf[K, V]) putAnswer(key string, r result) client.Op {
+	if r.ttl <= 0 {
+		return client.OpDelete(key)
+	}
+	r.shape = c.codec.Shape()
+	if r.kind == kindValue {
+		r.retention = min(c.cfg.StaleIfError, maxTTL-r.ttl)
 	}
 	// Jitter, or a TTLOf that returns a remaining time, can leave less than the client accepts.
-	return client.OpPut(stored, e.bytes(), client.WithTTL(max(ttl+e.retention, minTTL)))
+	return client.OpPut(key, r.bytes(), client.WithTTL(max(r.ttl+r.retention, minTTL)))
 }
 
-// store writes a flight's key, and reports whether the guard has allowed that (RT2). A reload claim is
+// guardOf holds if a flight's key has not been invalidated since its load began (RT2). A reload claim is
 // left to expire, since it belongs to a version that is gone either way.
-func (c *Cache[V]) store(ctx context.Context, f *flight, write client.Op) (current bool, err error) {
+func (c *CacheOf[K, V]) guardOf(f *flight) []client.Compare {
+	if f.reloads {
+		return []client.Compare{client.VersionIs(c.cfg.Prefix+f.key, f.seen.version)}
+	}
+	return f.claim.isHeld()
+}
+
+// store writes a flight's key, and reports whether the guard has allowed that.
+func (c *CacheOf[K, V]) store(ctx context.Context, f *flight, write client.Op) (current bool, err error) {
+	r, err := c.commit(ctx, c.client.Txn().If(c.guardOf(f)...).Then(write))
+	return r.Succeeded, err
+}
+
+func (c *CacheOf[K, V]) commit(ctx context.Context, txn *client.Txn) (client.TxnResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.ClusterTimeout)
 	defer cancel()
-	guard := f.claim.isHeld()
-	if f.reloads {
-		guard = []client.Compare{client.VersionIs(c.cfg.Prefix+f.key, f.seen.version)}
-	}
 	began := time.Now()
-	r, err := c.client.Txn().If(guard...).Then(write).Commit(ctx)
-	if err != nil {
-		return false, err
+	r, err := txn.Commit(ctx, client.CrossSlot())
+	if err == nil {
+		c.storeTime.Store(int64(time.Since(began)))
 	}
-	c.storeTime.Store(int64(time.Since(began)))
-	return r.Succeeded, nil
+	return r, err
 }

@@ -53,6 +53,12 @@ func (s *suspects) note(keys []string, results []result) {
 	}
 }
 
+func (s *suspects) has(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.keys[key]
+}
+
 // batchesOf divides the keys that a read has to load among calls of the loader.
 func batchesOf[T any](s *suspects, items []T, keyOf func(T) string) [][]T {
 	if s.maxBatch == 1 || len(items) <= 1 {

@@ -93,6 +93,7 @@ func TestRT8_SeveralBadRowsAreSeparatedToo(t *testing.T) {
 		tb.set("new", map[string]string{"0": "panic", "2": "panic", "4": "panic", "6": "panic"})
 		for range 20 {
 			p.count(w.Context(), "new", keys)
+			time.Sleep(time.Second) // the pause after a failure
 		}
 		p.wantCount("new", 4, keys)
 	})
@@ -110,6 +111,7 @@ func TestAnOutageAddsFewCallsOfTheLoader(t *testing.T) {
 				p.wantCalls(1 + calls)
 
 				tb.set("new", nil)
+				time.Sleep(time.Second) // the pause after a failure
 				p.wantCount("new", 20, keys)
 				time.Sleep(rowTTL + time.Second)
 				p.wantCount("new", 20, keys)

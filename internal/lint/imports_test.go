@@ -30,8 +30,8 @@ var directions = map[string][]string{
 	"client":                {"api", "api/wire", "shardmap", "internal"},
 	"raftstore/state/kvop":  {"raftstore/state", "shardmap", "api", "api/wire", "internal"},
 	"client/examples":       {"client", "client/readthrough"},
-	"client/kvotel":         {"client"},
-	"client/readthrough":    {"client"},
+	"client/kvotel":         {"client", "client/readthrough"},
+	"client/readthrough":    {"client", "shardmap", "internal"},
 	"client/kvtest":         {"node/data/rangecheck", "node/data/keepalive", "raftstore/lease/ephemeral", "raftstore/lease", "raftstore/txn/locks", "client", "node/data/kvserver", "raftstore/state/replica", "raftstore/history/changes", "raftstore/state", "raftstore/state/kvop", "api", "api/wire", "shardmap", "internal"},
 	"cmd/kvnode":            {"node/backup/backupjob", "node", "cluster", "shardmap", "api", "api/wire", "internal"},
 	"cmd/kvctl":             {"cluster/collectionclient", "client", "cluster/backup", "cluster/events", "cluster/health", "cluster/local", "cluster/seed", "cluster/sharedrestore", "cluster/verify", "cluster/views", "tests/torture", "shardmap", "api", "api/wire", "internal"},
@@ -97,7 +97,7 @@ var testsMay = map[string][]string{
 	"tests":                {"client/kvtest", "client/examples"},
 
 	"client/examples":    {"client/kvtest", "internal"},
-	"client/readthrough": {"client/kvtest", "internal"},
+	"client/readthrough": {"client/kvtest"},
 	"cluster/backup":     {"client/kvtest"},
 }
 
@@ -135,6 +135,7 @@ const (
 var hidden = map[string][]string{
 	"client":             {raft, pebble, memberlist, prometheus, otel},
 	"client/kvotel":      {raft, pebble, memberlist, prometheus},
+	"client/readthrough": {raft, pebble, memberlist, prometheus, otel + "/otel/sdk", otel + "/otel/metric"},
 	"api":                {raft, pebble, memberlist},
 	"shardmap":           {raft, pebble, memberlist, "google.golang.org/grpc", "google.golang.org/protobuf"},
 	"raftstore":          {memberlist},

@@ -62,9 +62,11 @@ func run(ctx context.Context, c *client.Client, out io.Writer) error {
 	defer prices.Close()
 
 	for _, cents := range []int{450, 395} {
-		// Change the origin first, and invalidate afterwards.
-		db.rows.Store("tea", price{cents})
-		if err := prices.Invalidate(ctx, "tea"); err != nil {
+		err := prices.Change(ctx, []string{"tea"}, func(context.Context) error {
+			db.rows.Store("tea", price{cents})
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 

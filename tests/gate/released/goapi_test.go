@@ -91,7 +91,9 @@ func namesOf(path string, p *types.Package) (lines []string) {
 }
 
 func typeLines(say func(string, ...any), short types.Qualifier, o *types.TypeName) {
-	if o.IsAlias() {
+	// A type that has become an alias of a more general one in its package still has its fields and methods.
+	target, _ := types.Unalias(o.Type()).(*types.Named)
+	if o.IsAlias() && (target == nil || target.Obj().Pkg() != o.Pkg() || target.TypeArgs() == nil) {
 		say("type %s = %s", o.Name(), types.TypeString(types.Unalias(o.Type()), short))
 		return
 	}
