@@ -14,7 +14,7 @@ import (
 // Get reads keys. See [reads.Reader.Get].
 func (g *Group) Get(r *replica.Read) { g.reads.Get(r) }
 
-// CachedVersion returns the version of a key, if this replica leads and has it in memory.
+// CachedVersion returns the version of a key, if this replica leads and has it in memory, and it has no TTL.
 func (g *Group) CachedVersion(key []byte) (version uint64, known bool) {
 	return g.reads.CachedVersion(key)
 }

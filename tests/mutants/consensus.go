@@ -289,6 +289,16 @@ var consensus = []Mutant{
 		Suite: []string{"rowcache"},
 	},
 	{
+		Name: "row-outlives-its-ttl",
+		Bug:  "A linearizable get returns an expired key from the row cache.",
+		Edits: []Edit{{
+			File: "raftstore/group/reads/cached.go",
+			Old:  "v.Due(rd.dueFrom(c))",
+			New:  "v.Due(0)",
+		}},
+		Suite: []string{"rows"},
+	},
+	{
 		Name: "rows-outlive-a-snapshot",
 		Bug:  "A replica answers from the row cache what a snapshot has replaced.",
 		Edits: []Edit{{

@@ -53,7 +53,7 @@ type Group interface {
 	Leases() *lease.Table
 	// Locks is the replica's table of transaction locks, from the server's LockMonitor.
 	Locks() *locks.Table
-	// CachedVersion is the applied version of a key, if this replica leads and has it in memory.
+	// CachedVersion is the applied version of a key, if this replica leads and has it in memory, and it has no TTL.
 	CachedVersion(key []byte) (version uint64, known bool)
 	// AbsentSince takes a key that is absent at a version, and returns a version from which it has been, or 0.
 	AbsentSince(key []byte, version uint64) uint64

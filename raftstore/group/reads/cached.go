@@ -12,7 +12,7 @@ func (rd *Reader) answerCached(c *readCall) (answered bool) {
 	if applied.Lineage.Frozen() || applied.Restoring || rd.applied.Excising() || rd.engine.Failed() || !c.move(phaseWaiting, phaseBusy) {
 		return false
 	}
-	values := rd.cached(applied.Index, c.Read)
+	values := rd.cached(applied.Index, c)
 	if values == nil {
 		return !rd.putBack(c)
 	}
@@ -21,8 +21,10 @@ func (rd *Reader) answerCached(c *readCall) (answered bool) {
 	return true
 }
 
-// cached is the values of a read at an index, or nil.
-func (rd *Reader) cached(index uint64, r *replica.Read) (values []replica.Value) {
+// cached is the values of a read at an index, or nil. It leaves a key that is due to execute, which has
+// it removed or refuses the read (R8).
+func (rd *Reader) cached(index uint64, c *readCall) (values []replica.Value) {
+	r := c.Read
 	if r.Commands != nil {
 		return nil
 	}
@@ -32,19 +34,23 @@ func (rd *Reader) cached(index uint64, r *replica.Read) (values []replica.Value)
 		if bytes += len(v.Data); !known || r.MaxBytes > 0 && bytes > r.MaxBytes {
 			return nil
 		}
+		if v.Expires != 0 && v.Due(rd.dueFrom(c)) {
+			return nil
+		}
 		if i == 0 {
 			values = make([]replica.Value, len(r.Keys))
 		}
-		values[i] = replica.Value{Found: true, Version: v.Version, Data: v.Data}
+		values[i] = replica.Value{Found: true, Version: v.Version, Expires: v.Expires, Ephemeral: v.Ephemeral, Data: v.Data}
 	}
 	return values
 }
 
-// CachedVersion returns the applied version of a key, if this replica leads and has it in memory.
+// CachedVersion returns the applied version of a key, if this replica leads and has it in memory. It
+// leaves out keys with a TTL, because the next entry may find them expired.
 func (rd *Reader) CachedVersion(key []byte) (version uint64, known bool) {
 	if !rd.role.Serves() {
 		return 0, false
 	}
 	v, known := rd.applied.Rows().Get(rd.applied.Current().Index, key)
-	return v.Version, known
+	return v.Version, known && v.Expires == 0
 }

@@ -31,4 +31,6 @@
 //   - R7: a follower keeps a read waiting for at most its MaxLag after it has the index, or a poll has
 //     failed. This holds at any level. For a while, it then refuses every read that would have to wait.
 //     Otherwise one lagging replica would delay reads that others could serve.
+//   - R8: a row of the cache is due for a read or scan exactly when the stored value would be. Otherwise a
+//     key could outlive its TTL, or a transaction miss its expiration, only because it is cached.
 package reads

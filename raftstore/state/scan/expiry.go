@@ -28,6 +28,14 @@ func (p *probe) expired(v *state.Value) bool {
 		return false
 	}
 	slot, stored, _ := state.ParseDataKey(p.at.Key())
+	return p.keyExpired(slot, stored, v)
+}
+
+// keyExpired is expired for a key that the cursor need not be at.
+func (p *probe) keyExpired(slot shardmap.Slot, stored []byte, v *state.Value) bool {
+	if v.Expires == 0 {
+		return false
+	}
 	part := p.parts.search(slot)
 	if !v.Due(p.parts[part].Now) || p.locked[string(stored)] {
 		p.noteExpiration(part, v.Expires)

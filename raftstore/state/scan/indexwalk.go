@@ -148,6 +148,9 @@ func (w *indexWalk) lookUp(slot shardmap.Slot) (found bool, err error) {
 	key := w.at.Index.Key()
 	if w.at.Rows != nil {
 		if v, known := w.at.Rows.Get(slot, key, w.found.Value[:0], w.spec.wantsValues(), w.lookups <= maxRowHits); known {
+			if w.probe.keyExpired(slot, key, &v) { // R8
+				return false, nil
+			}
 			w.keep(&v)
 			return true, nil
 		}

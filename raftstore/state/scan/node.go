@@ -29,7 +29,7 @@ type NodeCursors struct {
 	Prefetch func(keys [][]byte)
 }
 
-// Rows caches the values that stored keys have in the view. It holds none that expire.
+// Rows caches the values that stored keys have in the view. They may be due.
 type Rows interface {
 	// Get returns a value, whose data is appended to buf only with withData. hit makes the row stay longer.
 	Get(slot shardmap.Slot, key, buf []byte, withData, hit bool) (v state.Value, known bool)

@@ -68,11 +68,14 @@ func TestALongScanSeeksLittleAndReturnsItsMemory(t *testing.T) {
 				pairs = append(pairs, client.KV{Key: string(key), Value: key})
 			}
 		}
-		// The TTL keeps them out of the row cache, with which a merge would not pay.
-		if _, err := app.PutMany(t.Context(), pairs, client.WithTTL(time.Hour)); err != nil {
+		if _, err := app.PutMany(t.Context(), pairs); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second) // virtual time, in which the node indexes its replica
+		// With the keys in the row cache, a merge would not pay.
+		for _, g := range c.Servers[0].Node().Store().Groups() {
+			g.Applied().Rows().Reset(g.Applied().Current().Index)
+		}
 		var report client.ScanReport
 		for item, err := range app.Scan(t.Context(), client.Prefix("k").InSlots(slots), client.WithReport(&report)) {
 			if err != nil || item.Key != pairs[0].Key || string(item.Value) != item.Key {

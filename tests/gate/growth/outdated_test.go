@@ -95,7 +95,7 @@ func TestTX13_ACommitThatIsOutdatedInTheQueueTakesNoEntry(t *testing.T) {
 	})
 }
 
-// Any client can send these commits. The row cache does not hold a key with a TTL.
+// Any client can send these commits. The row cache does not decide about a key with a TTL.
 func TestTX13_OutdatedCommitsDoNotTakeTurns(t *testing.T) {
 	withCluster(t, 3, burstShards, nil, func(c *cluster) {
 		const callers = 100

@@ -11,7 +11,7 @@ import (
 )
 
 // maxRowBytes bounds key and value together. Sending larger ones costs more than finding them.
-const maxRowBytes = 1 << 10
+const maxRowBytes = 8 << 10
 
 // Cache is the rows of a node. Safe for concurrent use.
 type Cache struct {
@@ -38,7 +38,7 @@ type Shard struct {
 // NewShard returns an empty part, which is of no use before its first Reset.
 func (c *Cache) NewShard() *Shard { return &Shard{cache: c} }
 
-// Get returns a copy of what a key held at an index, if that is known.
+// Get returns a copy of what a key held at an index, if that is known. The key may be due.
 func (s *Shard) Get(index uint64, key []byte) (v state.Value, known bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -52,8 +52,9 @@ func (s *Shard) Get(index uint64, key []byte) (v state.Value, known bool) {
 		return v, false
 	}
 	set.hit(way)
-	version, data := set.read(way)
-	return state.Value{Version: version, Data: append([]byte{}, data...)}, true
+	v = set.read(way)
+	v.Data = append([]byte{}, v.Data...)
+	return v, true
 }
 
 // Add offers what a key held at an index. It keeps a copy.
@@ -76,7 +77,7 @@ func (s *Shard) add(index uint64, key []byte, v state.Value, hits int8) {
 		set.makeRoom(size)
 	}
 	if set.hasRoom(size) {
-		set.insert(id, v.Version, v.Data, hits)
+		set.insert(id, &v, hits)
 	}
 }
 
@@ -99,7 +100,8 @@ func (s *Shard) apply(c *state.Change, leads bool) {
 		s.owner = s.cache.owners.Add(1)
 		return
 	}
-	cacheable := c.Kind == state.ChangePut && fits(c.Key, state.Value{Expires: c.Expires, Ephemeral: c.Ephemeral, Data: c.Value})
+	v := state.Value{Version: c.Version, Expires: c.Expires, Ephemeral: c.Ephemeral, Data: c.Value}
+	cacheable := c.Kind == state.ChangePut && fits(c.Key, v)
 	set, id := s.lock(c.Key)
 	defer set.Unlock()
 	var hits int8
@@ -107,8 +109,12 @@ func (s *Shard) apply(c *state.Change, leads bool) {
 		hits = spare
 	}
 	if way := set.find(id); way >= 0 {
+		if c.Kind == state.ChangeDeadline { // a session that is extended on each use keeps its row
+			set.describe(way, &v)
+			return
+		}
 		hits = max(hits, set.hits[way])
-		if cacheable && set.overwrite(way, c.Version, c.Value) {
+		if cacheable && set.overwrite(way, &v) {
 			set.hits[way] = hits
 			return
 		}
@@ -119,7 +125,7 @@ func (s *Shard) apply(c *state.Change, leads bool) {
 		set.evictSpare(size)
 	}
 	if cacheable && set.hasRoom(size) {
-		set.insert(id, c.Version, c.Value, hits)
+		set.insert(id, &v, hits)
 	}
 }
 
@@ -143,11 +149,10 @@ func (s *Shard) lock(key []byte) (*set, rowID) {
 	hash := maphash.Bytes(s.cache.seed, key)
 	set := &s.cache.sets[hash%uint64(len(s.cache.sets))]
 	set.Lock()
-	return set, rowID{owner: s.owner, key: key, tag: uint16(hash >> 48)}
+	return set, rowID{owner: s.owner, key: key, tag: max(byte(hash>>56), holeTag+1)}
 }
 
-// fits leaves out keys with a deadline: whoever reads one may have to see to its expiry.
-// It also leaves out ephemeral keys and collections, because a row has no flags.
+// fits leaves out collections, because a purge changes their heads without a [state.Change].
 func fits(key []byte, v state.Value) bool {
-	return v.Expires == 0 && !v.Ephemeral && !v.Collection && len(key)+len(v.Data) <= maxRowBytes
+	return !v.Collection && len(key)+len(v.Data) <= maxRowBytes
 }

@@ -1,9 +1,12 @@
 package rowcache
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"reflect"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -24,14 +27,15 @@ func (r *replica) change(t *rapid.T, key string) (index uint64, c state.Change) 
 	index = uint64(len(r.states))
 	next := maps.Clone(r.states[index-1])
 	r.states = append(r.states, next)
-	c = state.Change{Key: []byte(key), Version: index, Expires: rapid.SampledFrom([]uint64{0, 0, 0, 7}).Draw(t, "deadline"),
+	c = state.Change{Key: []byte(key), Version: index, Expires: rapid.SampledFrom([]uint64{0, 0, 7, state.MaxVersion}).Draw(t, "deadline"),
 		Kind: rapid.SampledFrom([]state.ChangeKind{state.ChangePut, state.ChangePut, state.ChangeDeadline, state.ChangeDelete, state.ChangeExpire}).Draw(t, "kind")}
+	c.Ephemeral = rapid.Bool().Draw(t, "ephemeral")
 	switch v, there := next[key]; {
 	case c.Kind == state.ChangePut:
-		c.Value = fmt.Appendf(make([]byte, rapid.SampledFrom([]int{0, 1, 2, 900, maxRowBytes}).Draw(t, "size")), "%p", r)
-		next[key] = state.Value{Version: index, Expires: c.Expires, Data: c.Value}
+		c.Value = fmt.Appendf(make([]byte, rapid.SampledFrom([]int{0, 1, 2, 900, 3000, maxRowBytes - 20, maxRowBytes}).Draw(t, "size")), "%p", r)
+		next[key] = state.Value{Version: index, Expires: c.Expires, Ephemeral: c.Ephemeral, Data: c.Value}
 	case c.Kind == state.ChangeDeadline && there:
-		next[key] = state.Value{Version: index, Expires: c.Expires, Data: v.Data}
+		next[key] = state.Value{Version: index, Expires: c.Expires, Ephemeral: c.Ephemeral, Data: v.Data}
 	default:
 		delete(next, key)
 	}
@@ -48,7 +52,7 @@ func TestARowIsWhatTheKeyHeldAtTheIndex(t *testing.T) {
 			replicas = append(replicas, &replica{cache.NewShard(), []map[string]state.Value{{}}})
 		}
 		for range 200 {
-			r, key := replicas[rapid.IntRange(0, 1).Draw(t, "replica")], fmt.Sprint(rapid.IntRange(0, ways).Draw(t, "key"))
+			r, key := replicas[rapid.IntRange(0, 1).Draw(t, "replica")], fmt.Sprint(rapid.IntRange(0, 16).Draw(t, "key"))
 			switch step := rapid.IntRange(0, 20).Draw(t, "step"); {
 			case step == 20:
 				index, _ := r.change(t, key)
@@ -71,7 +75,7 @@ func TestARowIsWhatTheKeyHeldAtTheIndex(t *testing.T) {
 					continue
 				}
 				r.Add(index, []byte(key), want)
-				if _, known := r.Get(index, []byte(key)); known != (behind == 0 && want.Expires == 0 && len(want.Data) < maxRowBytes) {
+				if _, known := r.Get(index, []byte(key)); known != (behind == 0 && len(want.Data) < maxRowBytes) {
 					t.Fatalf("key %s, %d behind, %v: kept: %t", key, behind, want, known)
 				}
 			}
@@ -109,7 +113,7 @@ func TestShardsShareASetAtTheSameTime(t *testing.T) {
 	const last = 2000
 	cache, key := New(0), []byte("k")
 	var all sync.WaitGroup
-	for range ways + 2 {
+	for range 34 {
 		s := cache.NewShard()
 		all.Go(func() {
 			for index := range uint64(last) {
@@ -140,7 +144,7 @@ func readAll(s *Shard, prefix string, keys, valueBytes int) float64 {
 
 func TestTheCacheIsBoundedInBytes(t *testing.T) {
 	const bound = 1 << 20
-	for _, valueBytes := range []int{120, 256, 1000} {
+	for _, valueBytes := range []int{120, 256, 1000, 4 << 10, 8000} {
 		cache := New(bound)
 		readAll(cache.NewShard(), "k", 30_000, valueBytes)
 		held, allocated := 0, 0
@@ -151,6 +155,35 @@ func TestTheCacheIsBoundedInBytes(t *testing.T) {
 			t.Errorf("values of %d bytes: %d bytes held in %d, with a bound of %d", valueBytes, held, allocated, bound)
 		}
 	}
+}
+
+// Rewrites leave holes, and rows of all sizes displace each other.
+func TestASetKeepsItsRowsAndItsBoundThroughCompactions(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		cache, random := New(0), rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+		s, set := cache.NewShard(), &cache.sets[0]
+		keys := rapid.SampledFrom([]int{3, 100, 2 * ways}).Draw(t, "keys")
+		largest := rapid.SampledFrom([]int{4, 300, maxRowBytes - 8}).Draw(t, "largest value")
+		values := map[string]state.Value{}
+		for index := range uint64(4 * ways) {
+			key := fmt.Append(nil, random.IntN(keys))
+			v := state.Value{Version: index, Expires: index, Data: bytes.Repeat([]byte{byte(index)}, random.IntN(largest))}
+			values[string(key)] = v
+			put := state.Change{Kind: state.ChangePut, Key: key, Version: index, Expires: index, Value: v.Data}
+			s.Advance(index, []changes.Entry{{Changes: []state.Change{put}}}, random.IntN(2) == 0)
+			s.Add(index, key, v)
+			for _, read := range [][]byte{key, fmt.Append(nil, random.IntN(keys))} {
+				got, known := s.Get(index, read)
+				mayLack := keys > 3 && !bytes.Equal(read, key) || values[string(read)].Data == nil
+				if known && !reflect.DeepEqual(got, values[string(read)]) || !known && !mayLack {
+					t.Fatalf("key %s at %d: known %t, version %d", read, index, known, got.Version)
+				}
+			}
+			if cap(set.data) > setBytes {
+				t.Fatalf("the set has a buffer of %d bytes", cap(set.data))
+			}
+		}
+	})
 }
 
 func TestTheWorkingSetSurvivesAScanButNotItsSuccessor(t *testing.T) {
@@ -176,12 +209,12 @@ func TestTheWorkingSetSurvivesAScanButNotItsSuccessor(t *testing.T) {
 
 func TestWritesFillFreeRoomAndEvictNothing(t *testing.T) {
 	s := New(0).NewShard()
-	for i := range 100 {
+	for i := range 200 {
 		put := state.Change{Kind: state.ChangePut, Key: fmt.Append(nil, i), Value: make([]byte, 256)}
 		s.Advance(0, []changes.Entry{{Changes: []state.Change{put}}}, true)
 	}
 	_, first := s.Get(0, []byte("0"))
-	if _, last := s.Get(0, []byte("99")); !first || last {
+	if _, last := s.Get(0, []byte("199")); !first || last {
 		t.Errorf("cached: the first write %t, the last %t", first, last)
 	}
 }
@@ -193,18 +226,28 @@ func TestSpareRowsYieldToAllOthers(t *testing.T) {
 			s.Advance(0, []changes.Entry{{Changes: []state.Change{put}}}, leads)
 		}
 	}
-	cache := New(0) // it holds 14 rows
+	cache := New(0) // it holds 106 rows
 	leader, follower := cache.NewShard(), cache.NewShard()
-	write(follower, 100, false)
+	write(follower, 200, false)
 	if readAll(follower, "k", 2, 256) != 1 {
 		t.Error("a follower's writes were not cached")
 	}
-	write(leader, 8, true)
+	write(leader, 100, true)
 	readAll(leader, "read", 4, 256)
-	write(follower, 100, false)
+	write(follower, 200, false)
 	(&View{Shard: leader}).Add([]byte("scanned"), state.Value{Data: make([]byte, 256)})
-	if readAll(leader, "k", 8, 256) != 1 || readAll(leader, "read", 4, 256) != 1 || readAll(follower, "k", 2, 256) != 1 {
+	if readAll(leader, "k", 100, 256) != 1 || readAll(leader, "read", 4, 256) != 1 || readAll(follower, "k", 2, 256) != 1 {
 		t.Error("spare rows displaced others")
+	}
+}
+
+func BenchmarkAddToAFullCache(b *testing.B) {
+	s, v := New(32<<20).NewShard(), state.Value{Data: make([]byte, 256)}
+	readAll(s, "old", 200_000, 256)
+	var key []byte
+	for i := int64(0); b.Loop(); i++ {
+		key = strconv.AppendInt(key[:0], i, 10)
+		s.Add(0, key, v)
 	}
 }
 

@@ -1,15 +1,18 @@
-// Package rowcache keeps small values in memory, so that a read of them needs neither the database
-// nor a goroutine that may wait for a disk.
+// Package rowcache keeps strings of up to 8 KiB in memory, so that a read of them needs neither the
+// database nor a goroutine that may wait for a disk.
 //
 // It answers one question: what a key held when its shard had applied a given index. That never
 // changes, so an answer cannot be stale; the caller decides which index a read may use. A Shard
 // knows one index at a time. Its owner advances it with all changes in between, and rows that were
 // read at another index are not stored. Only a [View] returns rows for an earlier index.
 //
+// The cache has no clock. A row has all of a stored value but its DataVersion, and stays until the key's
+// expiration is applied. The caller checks its deadline as it would that of a value from the database (R8).
+//
 // # Size and eviction
 //
 // The rows of all shards share one set-associative table. Each set packs its rows into one buffer
-// of at most 4 KiB, so the cache is bounded in bytes, takes memory only as it fills, and gives the
+// of at most 32 KiB, so the cache is bounded in bytes, takes memory only as it fills, and gives the
 // garbage collector one pointer per set to follow.
 //
 // Eviction is a segmented policy within a set. A new row replaces the oldest of the rows with the

@@ -27,17 +27,18 @@ func (v *View) Get(key, buf []byte, withData, hit bool) (value state.Value, know
 	if way < 0 {
 		return value, false
 	}
-	version, data := set.read(way)
-	if version > v.Version {
-		return value, false
+	value = set.read(way)
+	if value.Version > v.Version {
+		return state.Value{}, false
 	}
 	if hit {
 		set.hit(way)
 	}
 	if withData {
-		buf = append(buf, data...)
+		buf = append(buf, value.Data...)
 	}
-	return state.Value{Version: version, Data: buf}, true
+	value.Data = buf
+	return value, true
 }
 
 // Add offers what a key holds in the view, as a row that may displace only spare ones.
