@@ -372,6 +372,10 @@ bench-table: linux-only build peers-tool bin/etcd bin/etcdctl ## time every requ
 	bin/peers table $(strip -rows '$(ROWS)' $(ROUNDS:%=-rounds %) $(DURATION:%=-duration %) $(KEYS:%=-keys %) \
 		$(BEFORE:%=-ringfort before=% -ringfort Ringfort=) $(JSON:%=-json %)) $(ARGS)
 
+.PHONY: bench-ttl
+bench-ttl: linux-only build peers-tool ## compare reads of keys with a TTL and misses of a read-through cache with plain requests (ROWS=read|miss ROUNDS=3 BEFORE=path/to/kvnode ARGS=-h)
+	bin/peers ttl $(strip -rows '$(ROWS)' $(ROUNDS:%=-rounds %) $(BEFORE:%=-ringfort before=% -ringfort Ringfort=)) $(ARGS)
+
 .PHONY: bench-namespaces
 bench-namespaces: linux-only build peers-tool ## measure idle etcd namespaces, and a quiet one beside a busy one (PARTS=idle,neighbors,large)
 	bin/peers namespaces $(PARTS:%=-parts %) $(DURATION:%=-duration %) $(ARGS)

@@ -13,6 +13,7 @@
 //	peers turns [flags]        builds and layouts side by side, in many short turns
 //	peers backups [flags]      the time of a backup by cluster size, with an equal CPU quota for each node
 //	peers idle [flags]         the CPU time of an idle node, with all variants running at once
+//	peers ttl [flags]          reads of keys with a TTL and read-through misses, beside plain requests
 //	peers namespaces [flags]   what etcd namespaces cost when idle, beside a busy one, and at 10 GiB
 //	peers stalls [flags]       what a killed, paused or slow leader costs clients, beside etcd
 //	peers stability [flags]    elections and failed calls without a fault, beside the last release
@@ -92,6 +93,12 @@
 // read began. The servers assign the versions, so concurrent writes of a key have an exact order
 // without taking turns, which would make the hottest key the bottleneck. Redis has no versions, so
 // its write is a script that counts them at the start of the value.
+//
+// # TTLs and misses
+//
+// The ttl command compares requests on one cluster with one shard. Its reads go to 10,000 keys with a TTL
+// and as many without, which fit in the row cache at the default value size. Its misses are of new keys,
+// with an origin that costs nothing. Their control gets a new key, and puts a value with a TTL twice.
 //
 // # Redis ports
 //

@@ -25,6 +25,7 @@ var commands = map[string]func(ctx context.Context, args []string) error{
 	"turns":        runShortTurns,
 	"backups":      runBackups,
 	"idle":         runIdle,
+	"ttl":          runTTL,
 	"namespaces":   runNamespaces,
 	"stalls":       runStalls,
 	"stability":    runStability,
@@ -40,7 +41,7 @@ func main() {
 	}
 	run, ok := commands[name]
 	if !ok {
-		note("peers: %q is not one of table, compare, connections, cache, redis, collections, txn, large, ephemeral, scale, turns, backups, idle, namespaces, stalls, stability", name)
+		note("peers: %q is not one of table, compare, connections, cache, redis, collections, txn, large, ephemeral, scale, turns, backups, idle, ttl, namespaces, stalls, stability", name)
 		os.Exit(2)
 	}
 	// No signal that can be handled may end the process before the servers are stopped.
