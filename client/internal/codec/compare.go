@@ -15,6 +15,7 @@ import (
 const (
 	changed = "comes back changed; give it a type and a value that the codec preserves, or set Encode and Decode to functions that preserve it"
 	notUTF8 = "is not valid UTF-8; use []byte, or strings.ToValidUTF8"
+	shifted = "comes back as another instant; convert it to UTC, and round it to the precision of the codec"
 	skipped = `is set, but JSON skips unexported fields and those tagged "-"; export it without that tag, leave it empty, or set Encode and Decode`
 
 	maxPathSteps = 32
@@ -182,7 +183,7 @@ func indexKeys(m reflect.Value) map[string]reflect.Value {
 // of one value.
 func (c *comparison) composites(a, b reflect.Value) *difference {
 	if a.Type() == timeType {
-		return differsUnless(a.Addr().Interface().(*time.Time).Equal(*b.Addr().Interface().(*time.Time)))
+		return times(a.Addr().Interface().(*time.Time), b.Addr().Interface().(*time.Time))
 	}
 	info := infoOf(a.Type())
 	if c.custom && info.message {
@@ -206,6 +207,13 @@ func (c *comparison) composites(a, b reflect.Value) *difference {
 		return nil
 	}
 	return d
+}
+
+func times(a, b *time.Time) *difference {
+	if a.Equal(*b) {
+		return nil
+	}
+	return &difference{problem: shifted}
 }
 
 func (c *comparison) elements(a, b reflect.Value) *difference {

@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"reflect"
+	"strings"
 	"sync"
 )
 
@@ -59,6 +60,10 @@ func isNull(v reflect.Value) bool {
 
 func sameEncoding(a, b reflect.Value) bool {
 	encoded := encodingOf(a)
+	// JSON writes U+FFFD for bytes that are not UTF-8, so equal encodings with it prove nothing about strings.
+	if a.Kind() == reflect.Struct && (strings.Contains(encoded, "\ufffd") || strings.Contains(encoded, `\ufffd`)) {
+		return false
+	}
 	return encoded != "" && encoded == encodingOf(b)
 }
 
