@@ -29,7 +29,8 @@ func WithLeases(prefixes ...string) Option {
 
 // LeaseIfPresent makes Get or GetMany ask for a lease exactly if the key exists, however soon recent
 // leases were revoked. It suits a cache in front of an origin, where a miss is followed by a write, and
-// a revocation costs little beside the load that follows it.
+// a revocation costs little beside the load that follows it. A client that uses this option does not
+// return its leases because of frequent revocations.
 func LeaseIfPresent() ReadOption {
 	return paramOption(func(p *params) { p.used |= optLeaseIfPresent })
 }
@@ -109,7 +110,10 @@ func (c *Client) planLease(one *call, key string) {
 	case prefix == nil:
 	case prefix.Denied(c.now()):
 		one.leaseResult = LeaseDenied
-	case one.used&optLeaseIfPresent == 0 && !prefix.Worthwhile(c.now()):
+	case one.used&optLeaseIfPresent != 0:
+		c.leases.policy.Insist()
+		one.leasePrefix = prefix
+	case !prefix.Worthwhile(c.now()):
 		one.leaseResult = LeaseNotWorthwhile
 	default:
 		one.leasePrefix = prefix

@@ -22,7 +22,10 @@ const (
 )
 
 // Policy decides which reads ask for a lease. It is safe for concurrent use.
-type Policy struct{ prefixes []Prefix }
+type Policy struct {
+	prefixes []Prefix
+	insists  atomic.Bool
+}
 
 // Prefix is what a client has learned about one of its lease prefixes.
 type Prefix struct {
@@ -52,11 +55,19 @@ func (p *Policy) Of(key string) *Prefix {
 	return nil
 }
 
+// Insist records that the client has reads that ask for a lease whatever the credit is. They would take
+// released leases again at once, so a release would cost the hits of quiet keys and save no revocation.
+func (p *Policy) Insist() {
+	if !p.insists.Load() {
+		p.insists.Store(true)
+	}
+}
+
 // ShouldRelease reports whether the leases that the client holds cost more than they save, given its
 // recent hits and revocations. The credits alone cannot tell, because they do not count the hits of
 // keys that are never written.
 func (p *Policy) ShouldRelease(hits, revocations uint64) bool {
-	if hits > (revocationCost-1)*revocations {
+	if p.insists.Load() || hits > (revocationCost-1)*revocations {
 		return false
 	}
 	for i := range p.prefixes {
