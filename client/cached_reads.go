@@ -19,25 +19,25 @@ func (c *Client) useCache(ctx context.Context, p *params) bool {
 		ctx.Err() == nil && !c.isClosed()
 }
 
-func (c *call) cacheQuery(client *Client) readcache.Query {
-	maxAge := client.cfg.cacheMaxAge
-	if c.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE {
-		maxAge = time.Duration(c.maxAge) * time.Microsecond
+func (c *Client) maxCachedAge(p *params) time.Duration {
+	if p.level == kvv1.ReadLevel_READ_LEVEL_BOUNDED_STALE {
+		return time.Duration(p.maxAge) * time.Microsecond
 	}
+	return c.cfg.cacheMaxAge
+}
+
+func (c *call) cacheQuery(client *Client) readcache.Query {
 	return readcache.Query{
-		Level: c.level, MinVersion: c.minVersion, MaxAge: maxAge, Replicas: uint8(c.replicas),
+		Level: c.level, MinVersion: c.minVersion, MaxAge: client.maxCachedAge(c.params), Replicas: uint8(c.replicas),
 		ExpectsLease: c.leasePrefix != nil && c.leasePrefix.Granting(),
 	}
 }
 
-// getCached is Get through the cache. The call is filled in.
+// getCached is a Get that has missed the cache at its first look. The call is filled in.
 func (c *Client) getCached(ctx context.Context, d *driver, one *call, key string) (Item, error) {
 	d.checkSessions(ctx)
 	if one.finished {
 		return Item{}, one.err
-	}
-	if state := c.leased(one, key); state != nil {
-		return one.cachedItem(c, key, state)
 	}
 	c.planLease(one, key)
 	r, err := d.beginCached(ctx, one, key)
@@ -146,21 +146,30 @@ func (d *driver) waitForRead(ctx context.Context, ended <-chan struct{}) error {
 	}
 }
 
-// cachedItem is the result of a read that the cache serves.
-func (c *call) cachedItem(client *Client, key string, s *readcache.State) (Item, error) {
-	if c.session != nil {
-		c.session.saw(client.topology.cluster(), s.Arc, s.ShardVersion)
+// cachedItem is the result of a call that the cache serves.
+func (c *call) cachedItem(client *Client, key string, s *readcache.State) (item Item, err error) {
+	err = client.cachedItem(&item, key, c.params, readcache.Hit{State: s, Leased: c.leaseResult == LeaseGranted})
+	return item, err
+}
+
+// cachedItem fills in an empty item, which is faster than returning one.
+func (c *Client) cachedItem(item *Item, key string, p *params, hit readcache.Hit) error {
+	if p.session != nil {
+		p.session.saw(c.topology.cluster(), hit.Arc, hit.ShardVersion)
 	}
-	served := Served{By: ServedByCache, Node: s.Node, ShardVersion: s.ShardVersion}
-	if c.leaseResult == LeaseGranted {
-		served.By, served.Lease = ServedByLease, LeaseGranted
+	item.Key = key
+	item.Served = Served{By: ServedByCache, Node: hit.Node, ShardVersion: hit.ShardVersion}
+	if hit.Leased {
+		item.Served.By, item.Served.Lease = ServedByLease, LeaseGranted
 	}
-	if !s.Found {
-		return Item{Key: key, Served: served}, c.notFound(key)
+	if !hit.Found {
+		return &Error{Op: verbGet.String(), Key: key, Kind: ErrNotFound}
 	}
-	return Item{
-		Key: key, Value: bytes.Clone(s.Value), Version: s.Version, Expires: shardInstant(s.Expires), Ephemeral: s.Ephemeral, Served: served,
-	}, nil
+	item.Value = bytes.Clone(hit.Value)
+	item.Version = hit.Version
+	item.Expires = shardInstant(hit.Expires)
+	item.Ephemeral = hit.Ephemeral
+	return nil
 }
 
 // fetchedItem is the result of a read that went to a node, and what the cache is to keep of

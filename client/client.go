@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringfort/ringfort/client/internal/boottime"
 	"github.com/ringfort/ringfort/client/internal/leasing"
 	"github.com/ringfort/ringfort/client/internal/readcache"
 	"github.com/ringfort/ringfort/client/internal/scanpool"
@@ -79,7 +80,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 		closing: make(chan struct{}), firstHello: make(chan struct{}), watchMemory: newWatchMemory(),
 	}
 	if cfg.cacheBytes > 0 {
-		c.cache = readcache.New(cfg.cacheBytes, c.shardTime.now, cfg.clock.Boot)
+		c.cache = readcache.New(cfg.cacheBytes, c.shardTime.now, boottime.UpperBound(cfg.clock))
 	}
 	if cfg.leases {
 		c.leases = &leaseState{policy: leasing.NewPolicy(cfg.leasePrefixes)}

@@ -20,6 +20,9 @@ func (c *Client) GetMany(ctx context.Context, keys []string, opts ...ReadOption)
 		opt.read(&asked)
 	}
 	asked.rejectExplain()
+	if results := c.getManyFromMemory(ctx, keys, &asked); results != nil {
+		return results, nil
+	}
 	calls := make([]call, len(keys))
 	for i, key := range keys {
 		calls[i].params = &asked

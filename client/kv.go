@@ -74,6 +74,15 @@ var servedNames = [...]string{"unknown", "leader", "forward", "follower", "repli
 //
 // While the shard's leader is busy, a follower may serve the read with the same guarantees.
 func (c *Client) Get(ctx context.Context, key string, opts ...ReadOption) (item Item, err error) {
+	if c.cache != nil {
+		if hit, err := c.getFromMemory(ctx, key, opts, &item); hit {
+			return item, err
+		}
+	}
+	return c.get(ctx, key, opts)
+}
+
+func (c *Client) get(ctx context.Context, key string, opts []ReadOption) (item Item, err error) {
 	ctx, d := c.begin(ctx, verbGet, 1)
 	defer d.release(&err)
 	one := &d.single[0]

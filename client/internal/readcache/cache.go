@@ -20,8 +20,8 @@
 //
 // A hit takes no lock. Everything else locks the stripe of its key.
 //
-// The cache sends no requests. Every read goes through Begin, and ends with Read.End if it
-// had to ask a node.
+// The cache sends no requests. A read that Peek cannot answer goes through Begin, and ends with
+// Read.End if it had to ask a node.
 package readcache
 
 import (
@@ -86,6 +86,8 @@ type State struct {
 	Arc          shardmap.Arc  // of the shard
 	Node         string        // that answered
 	Lease        *Lease        // nil for none
+
+	decoded []decoded // newest first; see Keep
 }
 
 // Query is what a read asks for.
@@ -127,7 +129,7 @@ type sharedRead struct {
 }
 
 // New returns a cache of size bytes. shardTime estimates the time of the shards, in µs.
-// boot is a monotonic clock that goes on while the machine is suspended (rule R4).
+// boot reads a clock that goes on while the machine is suspended (rule R4). It may be late, but not early.
 func New(size int64, shardTime func() uint64, boot func() time.Duration) *Cache {
 	c := &Cache{seed: maphash.MakeSeed(), shardTime: shardTime, boot: boot}
 	c.stripes = make([]stripe, min(max(1, size/stripeBytes), maxStripes))
@@ -178,7 +180,7 @@ func (c *Cache) Begin(key string, q Query, share bool) (r Read, wait <-chan stru
 		r.State = *e.state.Load()
 	}
 	if e != nil && c.serves(&r.State, &q) {
-		c.stats.Hits.increment()
+		c.stats.Hits.Increment()
 		r.Hit = true
 		return r, nil
 	}
@@ -285,8 +287,11 @@ func (c *Cache) put(s *stripe, key string, state State) {
 			state = old
 		}
 		state.Fresh = fresh
+		if state.hasValueOf(&old) {
+			state.decoded = old.decoded
+		}
 	}
-	switch cost := entryOverhead + len(key) + len(state.Value); {
+	switch cost := state.cost(key); {
 	case cost > s.limit && e != nil:
 		c.stats.Evicted.Add(1)
 		c.remove(s, e)
@@ -296,12 +301,18 @@ func (c *Cache) put(s *stripe, key string, state State) {
 		e.state.Store(&state)
 		c.insert(s, e)
 	default:
-		e.state.Store(&state)
-		e.queue.bytes += cost - e.cost
-		c.stats.Bytes.Add(int64(cost - e.cost))
-		e.cost = cost
+		c.replace(e, &state)
 	}
 	c.makeRoom(s)
+}
+
+// replace gives an entry another State. The caller holds the lock of its stripe, and then makes room.
+func (c *Cache) replace(e *entry, state *State) {
+	cost := state.cost(e.key)
+	e.state.Store(state)
+	e.queue.bytes += cost - e.cost
+	c.stats.Bytes.Add(int64(cost - e.cost))
+	e.cost = cost
 }
 
 // Wrote is rule C2: this client's write of the key has the version. now is what the key is

@@ -13,7 +13,8 @@ type Counter struct {
 	}
 }
 
-func (c *Counter) increment() { c.cells[rand.Uint32()%uint32(len(c.cells))].Add(1) }
+// Increment adds one.
+func (c *Counter) Increment() { c.cells[rand.Uint32()%uint32(len(c.cells))].Add(1) }
 
 // Load returns the total.
 func (c *Counter) Load() (sum uint64) {

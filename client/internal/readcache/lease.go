@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
 )
 
@@ -54,23 +55,12 @@ func (c *Cache) canBeLeased(s *State) bool {
 
 // Leased returns the state of a key if a lease guarantees that it is current, and counts a hit.
 func (c *Cache) Leased(key string) *State {
-	e := c.lookup(key)
-	if e == nil {
+	h, ok := c.Peek(key, &Query{Level: kvv1.ReadLevel_READ_LEVEL_LINEARIZABLE})
+	if !ok {
 		return nil
 	}
-	// The read takes effect when the state is loaded, or at the entry's eviction if that came first.
-	// The clock is read afterwards, so a pause in between can only turn a hit into a miss.
-	state := e.state.Load()
-	if !c.isLeased(state) {
-		return nil
-	}
-	if !state.Lease.used.Load() {
-		state.Lease.used.Store(true)
-	}
-	countUpTo(&e.uses, maxUses)
-	countUpTo(&e.leaseHits, MaxCountedHits)
-	c.stats.LeaseHits.increment()
-	return state
+	c.Count(h)
+	return h.State
 }
 
 // IsLeasedAt reports whether a lease still covers the state that a key had at a shard version. It counts no hit.

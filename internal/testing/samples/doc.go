@@ -1,0 +1,2 @@
+// Package samples has typical values of an application, for the benchmarks of caches.
+package samples
