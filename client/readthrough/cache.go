@@ -79,6 +79,9 @@ func NewOf[K comparable, V any](c *client.Client, cfg ConfigOf[K, V]) (*CacheOf[
 func (c *CacheOf[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 	text := c.cfg.KeyText(key)
 	value, found := c.fromMemory(ctx, text)
+	if found != kindAbsent {
+		c.traceHits(ctx, 1)
+	}
 	if found == kindValue {
 		return value, nil
 	}
@@ -104,17 +107,20 @@ func (c *CacheOf[K, V]) GetMany(ctx context.Context, keys []K) (values map[K]V, 
 	values = make(map[K]V, len(keys))
 	var lookups []*lookup
 	spellings := make(map[string][]K)
+	hits := len(keys)
 	for _, key := range keys {
 		text := c.cfg.KeyText(key)
 		if value, found := c.fromMemory(ctx, text); found == kindValue {
 			values[key] = value
 		} else if found == kindAbsent {
+			hits--
 			if spellings[text] == nil {
 				lookups = append(lookups, &lookup{key: text, typedKey: key})
 			}
 			spellings[text] = append(spellings[text], key)
 		}
 	}
+	c.traceHits(ctx, hits)
 	for i, value := range c.lookUpValues(ctx, lookups) {
 		l := lookups[i]
 		err = cmp.Or(err, c.errorOf(l))

@@ -75,7 +75,7 @@ func (c *CacheOf[K, V]) countRead(l *lookup, by client.ServedBy) {
 	case !c.mayServe(l.entry):
 		c.counters.misses.Add(1)
 	case inMemory:
-		c.counters.memoryHits.Add(1)
+		c.counters.memoryHits.Increment()
 	default:
 		c.counters.clusterHits.Add(1)
 	}

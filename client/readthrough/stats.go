@@ -1,6 +1,10 @@
 package readthrough
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/ringfort/ringfort/client/internal/readcache"
+)
 
 // Stats counts the work of a cache. Each key that is read counts as one hit or one miss. Package kvotel
 // exports these totals to OpenTelemetry.
@@ -18,7 +22,8 @@ type Stats struct {
 }
 
 type counters struct {
-	memoryHits, clusterHits, misses, mismatches    atomic.Uint64
+	memoryHits                                     readcache.Counter
+	clusterHits, misses, mismatches                atomic.Uint64
 	loads, loadErrors, discarded, fallbacks, stale atomic.Uint64
 }
 
