@@ -18,7 +18,7 @@ import (
 const leasedPrefix = "leased/"
 
 // cacheParts are in the order in which they run. Killing nodes unbalances the leaders, so it comes last.
-var cacheParts = []string{"hit", "mix", "origin", "silent", "others"}
+var cacheParts = []string{"hit", "values", "mix", "origin", "silent", "others"}
 
 // cacheBench measures what cache leases gain and what they cost.
 type cacheBench struct {
@@ -47,8 +47,8 @@ func runCache(ctx context.Context, args []string) error {
 	f.IntVar(&b.firstPort, "first-port", 0, "`port` where the search for free ports starts; gossip starts 100 below")
 	listFlag(f, &b.Callers, "callers", "1,4", "callers per client object; the part others uses the largest", parseCount)
 	listFlag(f, &b.WriteEvery, "write-every", "1000,20,2", "operations per write in the part mix", parseCount)
-	listFlag(f, &b.Parts, "parts", "hit,mix,origin,silent,others", "what to measure", func(text string) (string, error) {
-		return text, require(slices.Contains(cacheParts, text), fmt.Sprintf("%q is not hit, mix, origin, silent or others", text))
+	listFlag(f, &b.Parts, "parts", "hit,values,mix,origin,silent,others", "what to measure", func(text string) (string, error) {
+		return text, require(slices.Contains(cacheParts, text), fmt.Sprintf("%q is not hit, values, mix, origin, silent or others", text))
 	})
 	parse(f, args, func() error {
 		return errors.Join(b.check(), require(b.Clients > 0, "-clients must be positive"),
@@ -77,7 +77,7 @@ func (b *cacheBench) chooseFleet() error {
 	b.plain = &contender{name: v.Name, version: version, binary: binary, keys: b.Keys, start: v.starter(3)}
 	b.leased = &contender{name: v.Name + " with leases", version: version, binary: binary, keys: b.Keys, start: v.starter(3)}
 	b.fleet = []*contender{b.plain, b.leased}
-	if !slices.Contains(b.Parts, "hit") && !slices.Contains(b.Parts, "mix") && !slices.Contains(b.Parts, "origin") {
+	if !slices.ContainsFunc(b.Parts, func(part string) bool { return part != "silent" && part != "others" }) {
 		return nil
 	}
 	if binary, version, err = find(b.Bin, "redis-server"); err != nil {
@@ -101,7 +101,8 @@ func (b *cacheBench) run(ctx context.Context) error {
 	}
 	b.printConditions(b.fleet)
 	tables := map[string]func(context.Context) error{
-		"hit": b.hitTable, "mix": b.mixTable, "origin": b.originTables, "silent": b.silentTable, "others": b.othersTables,
+		"hit": b.hitTable, "values": b.valuesTable, "mix": b.mixTable,
+		"origin": b.originTables, "silent": b.silentTable, "others": b.othersTables,
 	}
 	for _, part := range cacheParts {
 		if slices.Contains(b.Parts, part) {

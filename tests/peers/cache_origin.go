@@ -28,12 +28,7 @@ func (b *cacheBench) originTables(ctx context.Context) error {
 	}
 	var fleet []*contender
 	for i, c := range b.fleet[1:] {
-		renamed := *c
-		renamed.name = []string{"readthrough", "rueidisaside"}[i]
-		fleet = append(fleet, &renamed)
-	}
-	if err := b.originHitTable(ctx, fleet); err != nil {
-		return err
+		fleet = append(fleet, c.renamed([]string{"readthrough", "rueidisaside"}[i]))
 	}
 	fmt.Printf("\n%d callers in each of %d connected processes miss one key whose origin takes %v.\n\n", originCallers, originProcesses, originTime)
 	printHeader("loading process", "system", "origin calls", "from its answer to the last caller", "from the miss to the last caller")
@@ -52,31 +47,6 @@ func (b *cacheBench) originTables(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func (b *cacheBench) originHitTable(ctx context.Context, fleet []*contender) error {
-	fmt.Print("\nLocal hits of one key through a read-through cache, without decoding, beside a leased get.\n\n")
-	printHeader("system", "time per get", "allocations per get", "time vs "+b.leased.name)
-	measure := func(ctx context.Context, c *contender, j job) (result, error) {
-		if c == b.leased {
-			return b.measureHits(ctx, c, j)
-		}
-		system, address := originTarget(c)
-		cache, err := openOriginCache(ctx, system, address, func(string) []byte { return make([]byte, b.ValueSize) })
-		if err != nil {
-			return result{}, err
-		}
-		defer cache.close()
-		r, err := b.measureReads(ctx, j, func(ctx context.Context) (bool, error) { return false, cache.get(ctx, "hit") })
-		delete(r.Figures, "hit_rate") // neither library reports it per call
-		return r, err
-	}
-	rows, err := b.compare(ctx, append([]*contender{b.leased}, fleet...), ownKeys("read-through hit"), job{shape: shape{1, 1}, measure: measure})
-	for _, r := range rows {
-		r.printAs([]string{r.System}, fmt.Sprintf("%.3f µs", r.median(named("get_us"))),
-			fmt.Sprintf("%.2f", r.median(named("allocations"))), r.ratio(rows[0], named("get_us")))
-	}
-	return err
 }
 
 func originTarget(c *contender) (system, address string) {

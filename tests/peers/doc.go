@@ -84,6 +84,7 @@
 // The cache command runs two Ringfort clusters. One never sees a lease, because a shard keeps a
 // leased prefix for a while after its last holder has left. The parts are:
 //   - hit: gets of one key in a loop.
+//   - values: hits in memory of package readthrough and of rueidisaside, with a flat and a nested value.
 //   - mix: every caller writes in exactly one of every n operations. Caches start with the share of
 //     the keys that they would hold in the long run, since a warm-up would take too long to get there.
 //   - silent: what a holder that stops reading its connections costs writers.
