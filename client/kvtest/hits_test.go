@@ -3,6 +3,7 @@ package kvtest_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,6 +54,45 @@ func TestHitsAreTracedAndFailLikeOtherReads(t *testing.T) {
 		}
 		expect(ctx, leasedKey, client.ErrClosed, 0, 0)
 		expect(ctx, leasedKey, client.ErrClosed, 0, 0, stale)
+	})
+}
+
+// pausingClock runs a function during its next reading, as if the reader had been paused there.
+type pausingClock struct {
+	client.Clock
+	during atomic.Pointer[func()]
+}
+
+func (c *pausingClock) Boot() time.Duration {
+	if during := c.during.Swap(nil); during != nil {
+		(*during)()
+	}
+	return c.Clock.Boot()
+}
+
+func TestHitsOfOneGetManyShowOneMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := kvtest.NewServer(t, kvtest.WithShards(1))
+		clock := &pausingClock{Clock: s.Clock()}
+		reader, writer := openHolder(t, s, client.WithClock(clock)), s.Client()
+		keys := []string{"config/a", "config/b"}
+		writeAndLease := func(value string) {
+			for _, key := range keys {
+				if _, err := writer.Put(t.Context(), key, []byte(value)); err != nil {
+					t.Fatal(err)
+				}
+				if item, err := reader.Get(t.Context(), key); err != nil || item.Served.Lease != client.LeaseGranted {
+					t.Fatal(item, err)
+				}
+			}
+			synctest.Wait()
+		}
+		writeAndLease("old")
+		clock.during.Store(new(func() { writeAndLease("new") }))
+		results, err := reader.GetMany(t.Context(), keys)
+		if a, b := string(results[0].Item.Value), string(results[1].Item.Value); err != nil || a != "new" || b != "new" {
+			t.Errorf("got %q and %q, %v", a, b, err)
+		}
 	})
 }
 

@@ -12,7 +12,8 @@ func peek(t *testing.T, c *Cache, key string) Hit {
 }
 
 func TestADecodedValueStaysExactlyAsLongAsItsVersion(t *testing.T) {
-	c, mine, other := newCache(1<<20), NewOwner(), NewOwner()
+	c := newCache(1 << 20)
+	mine, other := NewOwner(), NewOwner()
 	fetch(c, "k", leased(1))
 	first, plain := peek(t, c, "k"), c.Stats().Bytes.Load()
 	check := func(when string, want any, charged int64) {
