@@ -23,10 +23,12 @@ type openBatch struct {
 	full    chan struct{}
 }
 
-// mayBatch reports whether a caller's only missing key should wait for others. A nested load and one
-// with its caller's values cannot share a context, and a caller who is alone has nobody to wait for.
+// mayBatch reports whether a caller's only missing key should wait for others, unless Load takes the single
+// keys. A nested load and one with its caller's values cannot share a context, and a caller who is alone has
+// nobody to wait for.
 func (c *CacheOf[K, V]) mayBatch(ctx context.Context, key string) bool {
-	return c.cfg.MaxBatch > 1 && c.cfg.LoadContext == nil && callOf(ctx) == nil && c.batcher.callers.Load() > 1 && !c.suspects.has(key)
+	return c.cfg.Load == nil && c.cfg.MaxBatch > 1 && c.cfg.LoadContext == nil &&
+		callOf(ctx) == nil && c.batcher.callers.Load() > 1 && !c.suspects.has(key)
 }
 
 // launchInBatch fills a flight together with those that arrive within the window.

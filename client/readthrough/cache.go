@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -195,14 +194,6 @@ func (c *CacheOf[K, V]) errorOf(l *lookup) error {
 		return nil
 	}
 	return fmt.Errorf("readthrough: get %q: %w", c.cfg.Prefix+l.key, l.err)
-}
-
-// checkKey keeps a key that came from outside away from the marks and claims of other keys.
-func checkKey(key string) error {
-	if strings.HasPrefix(key, markFolder) || strings.HasPrefix(key, reloadFolder) {
-		return fmt.Errorf("%w: a key must not begin with %q or %q, which the cache uses itself", client.ErrInvalid, markFolder, reloadFolder)
-	}
-	return nil
 }
 
 // Close cancels the loads in progress and hands their keys to other processes. It does not wait for a

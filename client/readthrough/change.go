@@ -35,7 +35,7 @@ func (c *CacheOf[K, V]) Change(ctx context.Context, keys []K, change func(contex
 
 // ChangeAndStore is like Change for one key, and caches the value that change returns, which saves the
 // next read its load. That value must be what the loader would return after the commit. It is not stored
-// if another change or an invalidation of the key has overlapped this one.
+// if another change or an invalidation of the key has overlapped this one, or if it takes five seconds.
 func (c *CacheOf[K, V]) ChangeAndStore(ctx context.Context, key K, change func(context.Context) (V, error)) (value V, err error) {
 	err = c.change(ctx, []K{key}, func() (*result, error) {
 		var err error
@@ -57,7 +57,7 @@ type change struct {
 	keys   []string
 	marks  []*mark
 	notice []byte // replaces the entries, so that readers need not look at the marks
-	alone  bool   // no other change of this cache was running on its last key when it began
+	number int    // among the changes of its last key; see marks.begin
 
 	stored    *result   // the new value of its only key, if that is known
 	doubtFrom time.Time // zero unless a commit may still arrive
@@ -105,7 +105,7 @@ func (c *CacheOf[K, V]) beginChange(ctx context.Context, keys []K) (*change, err
 	}
 	ch := &change{keys: texts, marks: make([]*mark, len(texts)), notice: []byte(changingStart + rand.Text())}
 	for i, key := range texts {
-		ch.marks[i], ch.alone = c.marks.begin(key)
+		ch.marks[i], ch.number = c.marks.begin(key)
 	}
 	errs := make([]error, len(texts))
 	inParallel(len(texts), func(i int) {
@@ -134,7 +134,7 @@ func (c *CacheOf[K, V]) endMarks(ctx context.Context, ch *change) error {
 		m, key := ch.marks[i], c.cfg.Prefix+ch.keys[i]
 		m.finish(ch.doubtFrom)
 		defer c.marks.release(m)
-		if ch.stored != nil && ch.alone && c.storeChanged(ctx, ch) {
+		if ch.stored != nil && m.ranAlone(ch.number) && c.storeChanged(ctx, ch) {
 			return
 		}
 		deleted, err := m.update(ctx, client.OpDelete(key))

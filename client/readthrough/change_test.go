@@ -142,6 +142,44 @@ func TestRT11_ACommitAfterItsWritersDeathIsSoonSeen(t *testing.T) {
 	}
 }
 
+func TestRT11_ARenewalRestoresADeletedMark(t *testing.T) {
+	inWritersWorld(t, func(w *world) {
+		p, dead := w.start(), w.start()
+		end := dead.beginChange(w.Context())
+		_, err := p.client.DeleteRange(w.Context(), client.Prefix(prefix), nil)
+		w.must(err)
+		p.want("old", loadTime)
+		time.Sleep(2 * time.Second)
+		w.server.Disconnect(dead.client)
+		p.wantInDoubt()
+		_ = end(nil)
+	})
+}
+
+func TestRT11_ALateCallerDoesNotShareASlowLoadOfAKeyInDoubt(t *testing.T) {
+	for value, want := range map[string]any{"slow": "slow", "slowly absent": readthrough.ErrNotFound} {
+		inWritersWorld(t, func(w *world) {
+			w.cfg.InDoubtTTL = time.Second
+			w.cfg.Load = func(ctx context.Context, key string) (string, error) {
+				got, err := w.load(ctx, key)
+				if got == "slowly absent" {
+					time.Sleep(5 * time.Second)
+					return "", readthrough.ErrNotFound
+				}
+				return got, err
+			}
+			p := w.start()
+			_ = p.beginChange(w.Context())(errOrigin)
+			w.value.Store(value)
+			p.expect(want, time.Minute)
+			w.value.Store("new")
+			time.Sleep(2 * time.Second)
+			w.start().expect("new", time.Minute)
+			p.want("new", time.Minute)
+		})
+	}
+}
+
 func TestRT11_AFailedChangeMayStillCommit(t *testing.T) {
 	for name, change := range map[string]func(context.Context) error{
 		"error": func(context.Context) error { return errOrigin },
@@ -208,11 +246,16 @@ func TestRT11_OverlappingChangesKeepEachOthersMarks(t *testing.T) {
 }
 
 func TestManyChangesOfOneKeyLeaveNoMark(t *testing.T) {
+	changeOneKey(t, 5, 200, 3)
+	changeOneKey(t, 100, 1, 30)
+}
+
+func changeOneKey(t *testing.T, processes, changes, requestsPerChange int) {
 	inWritersWorld(t, func(w *world) {
 		requests := w.server.Delay(kvtest.Match{Kind: kvtest.Txn, Times: kvtest.Forever}, time.Millisecond)
-		for range 5 {
+		for range processes {
 			p := w.start()
-			for range 200 {
+			for range changes {
 				w.callers.Go(func() {
 					if err := p.Change(w.Context(), []string{"k", "k"}, func(context.Context) error { return nil }); err != nil {
 						w.Error(err)
@@ -221,8 +264,8 @@ func TestManyChangesOfOneKeyLeaveNoMark(t *testing.T) {
 			}
 		}
 		w.callers.Wait()
-		if n := requests.Hits(); n > 3000 {
-			w.Errorf("1,000 changes took %d requests", n)
+		if n := requests.Hits(); n > processes*changes*requestsPerChange {
+			w.Errorf("%d processes with %d changes each took %d requests", processes, changes, n)
 		}
 		requests.Lift()
 		w.start().wantCached("old")

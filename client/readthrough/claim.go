@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,8 +25,6 @@ const (
 	pollEvery = 250 * time.Millisecond
 	// maxWatchedKeys is the limit of one watch.
 	maxWatchedKeys = 256
-
-	reloadFolder = ".reload/"
 )
 
 // claim is the right to store the result of one load.
@@ -38,20 +34,15 @@ type claim struct {
 	id           string      // shared by the claims of a batch
 	version      uint64      // of its first write
 	renewed      atomic.Bool // or may have been, so its version says nothing
+	began        time.Time
 	ttl          time.Duration
 	stopRenewing func()
-}
-
-// reloadKey is where the right to replace one version of a value is claimed. A claim in the key itself
-// would take the value with it when it expires.
-func reloadKey(prefix, key string, version uint64) string {
-	return fmt.Sprintf("%s%s%.16x", prefix, reloadFolder, sha256.Sum256(fmt.Appendf(nil, "%d %s", version, key)))
 }
 
 // claim fails with client.ErrConditionFailed if the key is no longer as the flight has seen it.
 func (c *CacheOf[K, V]) claim(ctx context.Context, f *flight, id string) (*claim, error) {
 	own := &claim{
-		client: c.client, key: f.claimKey, id: id,
+		client: c.client, key: f.claimKey, id: id, began: time.Now(),
 		ttl: max(minClaimTTL, writesPerClaimTTL*time.Duration(c.storeTime.Load())),
 	}
 	if f.reloads { // Another process may have finished during the wait for a permit.

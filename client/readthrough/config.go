@@ -39,8 +39,8 @@ type ConfigOf[K comparable, V any] struct {
 	// LoadMany is like Load for several keys. It leaves out those that the origin does not have, and fails
 	// single keys with [KeyErrorsOf]. After ErrNotFound, each key is loaded alone to find the missing ones.
 	// Any other error fails a caller who has asked for all these keys, and the keys of other callers are
-	// loaded again. It also gets the misses of concurrent calls of Get. If both loaders are set, Load gets
-	// the single keys.
+	// loaded again. If both loaders are set, Load gets the single keys. Otherwise LoadMany gets those of
+	// concurrent callers together, so a slow key delays the others.
 	LoadMany func(ctx context.Context, keys []K) (map[K]V, error)
 	// MaxBatch limits the keys in one call of LoadMany. The default is 100.
 	MaxBatch int

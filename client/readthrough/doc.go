@@ -36,7 +36,7 @@
 //   - RT10: a Get that begins after Change has returned nil never gets a value that it has replaced, unless
 //     MaxStale allows that. The same holds for a change that fails after its commit, short of [ErrUnconfirmed].
 //   - RT11: whatever happens to its writer, a commit within [InDoubtPeriod] of the writer's last request is
-//     seen by every Get that begins InDoubtTTL and MaxStale after it.
+//     seen by every Get that begins InDoubtTTL and MaxStale after it, unless somebody deletes the key's mark.
 //   - RT12: a value is never read as another type or Version than it was stored with.
 //   - RT13: no caller gets the error of another caller's key, and no load gets a caller's context values
 //     unless LoadContext copies them.

@@ -3,9 +3,9 @@ package readthrough
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"fmt"
 	"maps"
+	mathrand "math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +14,6 @@ import (
 
 	"github.com/ringfort/ringfort/client"
 	"github.com/ringfort/ringfort/internal/clienthooks"
-	"github.com/ringfort/ringfort/shardmap"
 )
 
 // A key's mark says that the origin may change under it. In the simple case, a change creates the mark,
@@ -28,29 +27,13 @@ const (
 	InDoubtPeriod = time.Hour
 	// markTTL is how long a mark is live after its last renewal.
 	markTTL = 5 * time.Second
+	// maxSwapPause limits the pause of a writer whose mark others keep changing.
+	maxSwapPause = 250 * time.Millisecond
 
-	markFolder = ".change/"
-	markStart  = "changing:"
+	markStart = "changing:"
 	// inDoubt stands for all writers that have failed or fallen silent, so that the list stays short.
 	inDoubt = "-"
 )
-
-// slotTags has the least number whose decimal text hashes to each slot.
-var slotTags = sync.OnceValue(func() *[shardmap.Slots]uint32 {
-	var tags [shardmap.Slots]uint32
-	for n, left := uint32(1), len(tags); left > 0; n++ {
-		if slot := shardmap.SlotOf(strconv.AppendUint(nil, uint64(n), 10)); tags[slot] == 0 {
-			tags[slot] = n
-			left--
-		}
-	}
-	return &tags
-})
-
-// markKey is in the slot of its entry, unless the prefix has a brace that is no hash tag.
-func markKey(prefix, key string) string {
-	return fmt.Sprintf("%s%s{%d}%.16x", prefix, markFolder, slotTags()[shardmap.SlotOf([]byte(prefix+key))], sha256.Sum256([]byte(key)))
-}
 
 // writers is the content of a mark: until when, in microseconds of shard time, each writer is live.
 type writers map[string]int64
@@ -99,11 +82,13 @@ func newMarks(c *client.Client, prefix string) *marks {
 // mark is shared by a cache's changes of one key. They count as one writer, so a hot key costs neither
 // a long list nor failed comparisons.
 type mark struct {
-	owner   *marks
-	key, id string
+	owner         *marks
+	key, entryKey string
+	id            string
 
 	// These are guarded by owner.mu.
 	users     int
+	begun     int       // how many there have been
 	running   int       // users whose function has not returned
 	doubtFrom time.Time // the latest of those that have failed
 
@@ -112,18 +97,30 @@ type mark struct {
 	writers writers       // likewise
 }
 
-// begin counts a change of a key until finish and release. It sends nothing.
-func (ms *marks) begin(key string) (m *mark, alone bool) {
-	key = markKey(ms.prefix, key)
+// begin counts a change of a key until finish and release. It sends nothing. The number of the
+// change is 0 if another one is running.
+func (ms *marks) begin(key string) (m *mark, number int) {
+	entryKey := ms.prefix + key
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	if m = ms.byKey[key]; m == nil {
-		m = &mark{owner: ms, key: key, id: rand.Text(), turn: make(chan struct{}, 1)}
-		ms.byKey[key] = m
+	if m = ms.byKey[entryKey]; m == nil {
+		m = &mark{owner: ms, key: markKey(ms.prefix, key), entryKey: entryKey, id: rand.Text(), turn: make(chan struct{}, 1)}
+		ms.byKey[entryKey] = m
 	}
 	m.users++
 	m.running++
-	return m, m.running == 1
+	m.begun++
+	if m.running > 1 {
+		return m, 0
+	}
+	return m, m.begun
+}
+
+// ranAlone reports whether no other change of this cache has overlapped the one with a number.
+func (m *mark) ranAlone(number int) bool {
+	m.owner.mu.Lock()
+	defer m.owner.mu.Unlock()
+	return m.begun == number
 }
 
 // finish notes that a change's function has returned, and from when its outcome is in doubt, if it is.
@@ -141,7 +138,7 @@ func (ms *marks) release(m *mark) {
 	defer ms.mu.Unlock()
 	m.users--
 	if m.users == 0 {
-		delete(ms.byKey, m.key)
+		delete(ms.byKey, m.entryKey)
 	}
 }
 
@@ -183,31 +180,23 @@ func (m *mark) update(ctx context.Context, writes ...client.Op) (written bool, e
 		return false, err
 	}
 	defer endTurn()
-	for {
+	for attempt, began := 1, time.Now(); ; attempt++ {
 		next := m.wanted()
 		if m.version != 0 && maps.Equal(next, m.writers) {
 			break
 		}
-		write := client.OpDelete(m.key)
-		if len(next) > 0 {
-			write = client.OpPut(m.key, next.bytes(), expiringAt(next.liveUntil().Add(InDoubtPeriod)))
+		var otherwise []client.Op
+		if !written {
+			otherwise = writes
 		}
-		txn := c.Txn().If(client.VersionIs(m.key, m.version)).Then(write).Then(writes...).Else(client.OpGet(m.key)).Else(writes...)
-		m.version, m.writers = 0, nil
-		r, err := txn.Commit(ctx, client.CrossSlot())
-		if err != nil {
+		swapped, err := m.swap(ctx, next, writes, otherwise)
+		if written = written || err == nil; swapped || err != nil {
 			return written, err
 		}
-		written = true
-		switch {
-		case r.ResultsLost:
-		case !r.Succeeded:
-			m.version, m.writers = r.Results[0].Version, parseWriters(r.Results[0].Value)
-		case len(next) > 0:
-			m.version, m.writers = r.Results[0].Version, next
-		}
-		if r.Succeeded {
-			return true, nil
+		// Many processes that kept retrying at once would take a quadratic number of attempts. After a pause,
+		// the first attempt only finds out what the mark is now.
+		if attempt%2 == 0 && !pause(ctx, mathrand.N(min(time.Since(began), maxSwapPause)+1)) {
+			return written, ctx.Err()
 		}
 	}
 	endTurn() // The mark is right, so the other changes of a hot key need not wait.
@@ -215,6 +204,31 @@ func (m *mark) update(ctx context.Context, writes ...client.Op) (written bool, e
 		_, err = c.Batch(ctx, writes...)
 	}
 	return err == nil, err
+}
+
+// swap replaces the mark and applies some writes if it is as last seen. Otherwise it reads the mark, and
+// applies others.
+func (m *mark) swap(ctx context.Context, next writers, then, otherwise []client.Op) (swapped bool, err error) {
+	c := m.owner.client
+	write := client.OpDelete(m.key)
+	if len(next) > 0 {
+		ttl := max(next.liveUntil().Add(InDoubtPeriod).Sub(c.ShardTime()), minTTL)
+		write = client.OpPut(m.key, next.bytes(), client.WithTTL(ttl))
+	}
+	if m.version == 0 && len(then) == 0 { // Somebody has deleted the mark, so a load may have missed it.
+		then = []client.Op{client.OpDelete(m.entryKey)}
+	}
+	txn := c.Txn().If(client.VersionIs(m.key, m.version)).Then(write).Then(then...).Else(client.OpGet(m.key)).Else(otherwise...)
+	m.version, m.writers = 0, nil
+	r, err := txn.Commit(ctx, client.CrossSlot())
+	switch {
+	case err != nil || r.ResultsLost:
+	case !r.Succeeded:
+		m.version, m.writers = r.Results[0].Version, parseWriters(r.Results[0].Value)
+	case len(next) > 0:
+		m.version, m.writers = r.Results[0].Version, next
+	}
+	return r.Succeeded, err
 }
 
 // removeIfOnlyOwn deletes a mark that nobody else needs and applies a write, both only if a guard holds.

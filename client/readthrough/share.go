@@ -20,6 +20,7 @@ func (a askedKeys) mayGet(r result) bool {
 type sharing struct {
 	asked    askedKeys
 	outage   error // why new flights do without the cluster, or nil
+	first    bool  // the lookups have not waited for a flight yet
 	justRead bool  // the lookups have the results of a linearizable read
 }
 
@@ -37,7 +38,7 @@ func (c *CacheOf[K, V]) share(ctx context.Context, lookups []*lookup, outage err
 		s.asked[l.key] = true
 	}
 	for open := range slices.Chunk(lookups, batches*c.cfg.MaxBatch) {
-		for first := true; len(open) > 0; first = false {
+		for s.first = true; len(open) > 0; s.first = false {
 			joined := c.join(ctx, open, s)
 			open, s.justRead = nil, false
 			for _, j := range joined {
@@ -45,7 +46,7 @@ func (c *CacheOf[K, V]) share(ctx context.Context, lookups []*lookup, outage err
 				switch {
 				case !f.wait(ctx):
 					l.err = ctx.Err()
-				case errors.Is(f.err, ErrLoadTimeout) && first && !j.started: // takes over
+				case errors.Is(f.err, ErrLoadTimeout) && s.first && !j.started: // takes over
 					open = append(open, l)
 				case f.err != nil && c.flights.closed():
 					l.err = ErrClosed
@@ -76,6 +77,8 @@ type joinedFlight struct {
 // join gives each lookup a flight or an error.
 func (c *CacheOf[K, V]) join(ctx context.Context, lookups []*lookup, s sharing) (joined []joinedFlight) {
 	outer, detached := callOf(ctx), c.detach(ctx)
+	// An expired value is served if its load fails, which another caller's key must not bring about (RT9).
+	single := len(s.asked) == 1 && s.first && lookups[0].kind != kindValue
 	var started, repeated []*flight
 	for _, l := range lookups {
 		j, absent := joinedFlight{lookup: l}, s.justRead && l.isAbsent()
@@ -107,7 +110,7 @@ func (c *CacheOf[K, V]) join(ctx context.Context, lookups []*lookup, s sharing) 
 	fill := c.fill
 	if s.outage != nil {
 		fill = c.fallBack(s.outage)
-	} else if len(s.asked) == 1 && len(started) == 1 && lookups[0].sharedFailures == 0 && c.mayBatch(ctx, started[0].key) {
+	} else if single && len(started) == 1 && c.mayBatch(ctx, started[0].key) {
 		c.launchInBatch(detached, started[0])
 		return joined
 	}

@@ -54,6 +54,24 @@ func TestRT13_NoCallerGetsTheErrorOfAnothersKey(t *testing.T) {
 	}
 }
 
+func TestRT9_AnotherCallersKeyDoesNotBringBackAnExpiredValue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.spoilBatches(func(context.Context) error { return errOrigin })
+		w.cfg.StaleIfError = time.Hour
+		p := w.start()
+		p.want("k", loadTime)
+		time.Sleep(2 * w.cfg.TTL)
+		p.expectMany(nil, "first")
+		synctest.Wait()
+		p.expectMany(errOrigin, "bad")
+		p.expectMany(nil, "k")
+		w.callers.Wait()
+		if n := p.Stats().Stale; n > 0 {
+			w.Errorf("%d expired values were served", n)
+		}
+	})
+}
+
 func TestConcurrentGetsShareACallOfLoadMany(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.useBatches()

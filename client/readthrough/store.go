@@ -38,7 +38,7 @@ func (c *CacheOf[K, V]) endClaim(ctx context.Context, f *flight, r result) (curr
 			}
 		}
 	case errors.Is(r.err, ErrNotFound) && f.seen.outlivesTTL(): // A later outage must not bring it back.
-		current, err := c.store(ctx, f, client.OpDelete(c.cfg.Prefix+f.key))
+		current, err := c.storeUnchecked(ctx, f, client.OpDelete(c.cfg.Prefix+f.key))
 		if err == nil {
 			return current
 		}
@@ -60,7 +60,7 @@ func (c *CacheOf[K, V]) endClaim(ctx context.Context, f *flight, r result) (curr
 	if err != nil {
 		c.warn("other processes have to wait until the claim of a failed load expires", f.key, err)
 	}
-	return held && !f.reloads
+	return held && !f.reloads && (r.err != nil || c.timeLeftInDoubt(f) > 0)
 }
 
 // jitterOf returns the share by which TTLs are shortened, given the time and the first key of a write. It
@@ -73,11 +73,11 @@ func (c *CacheOf[K, V]) jitterOf(version uint64, key string) float64 {
 // while it is live, and otherwise only briefly, since a commit may still arrive (RT11).
 func (c *CacheOf[K, V]) storeResult(ctx context.Context, f *flight, r result) (current bool, err error) {
 	key := c.cfg.Prefix + f.key
-	switch {
-	case r.kind == kindNotFound && r.ttl == 0:
-		return c.store(ctx, f, client.OpPut(key, []byte(nothingStart+claimData(f.claim.id, nil)), client.WithTTL(minClaimTTL)))
+	switch left := c.timeLeftInDoubt(f); {
+	case r.kind == kindNotFound && r.ttl == 0 && left >= minTTL:
+		return c.storeUnchecked(ctx, f, client.OpPut(key, []byte(nothingStart+claimData(f.claim.id, nil)), client.WithTTL(min(left, minClaimTTL))))
 	case r.ttl <= 0:
-		return c.store(ctx, f, client.OpDelete(key))
+		return c.storeUnchecked(ctx, f, client.OpDelete(key))
 	}
 	if other := f.seen.other; other != nil && !c.isExpired(*other) && len(r.data)+len(other.data) <= maxSharedBytes {
 		r.other = other
@@ -90,16 +90,29 @@ func (c *CacheOf[K, V]) storeResult(ctx context.Context, f *flight, r result) (c
 	}
 	if !outcome.ResultsLost {
 		if until := parseWriters(outcome.Results[0].Value).liveUntil(); until.After(c.client.ShardTime()) {
-			return c.store(ctx, f, client.OpPut(key, []byte(changingStart), expiringAt(until)))
+			return c.storeUnchecked(ctx, f, client.OpPut(key, []byte(changingStart), expiringAt(until)))
 		}
 	}
 	if f.claim.version == 0 { // Without a claim, nothing says when the load began.
-		return c.store(ctx, f, client.OpDelete(key))
+		return c.storeUnchecked(ctx, f, client.OpDelete(key))
 	}
 	// The claim's version is a shard time before the load, so no delay of this process can extend the TTL.
 	expires := time.UnixMicro(int64(f.claim.version)).Add(min(r.ttl, c.cfg.InDoubtTTL))
 	r.shape, r.other = c.codec.Shape(), nil
-	return c.store(ctx, f, client.OpPut(key, r.bytes(), expiringAt(expires)))
+	return c.storeUnchecked(ctx, f, client.OpPut(key, r.bytes(), expiringAt(expires)))
+}
+
+// timeLeftInDoubt is how much longer the result of a flight's load is good if its key is marked.
+func (c *CacheOf[K, V]) timeLeftInDoubt(f *flight) time.Duration {
+	return c.cfg.InDoubtTTL - time.Since(f.claim.began)
+}
+
+// storeUnchecked is store for a key that may be marked. A commit can then have outdated a slow load
+// without an invalidation, so the callers that came during it must load again (RT11).
+func (c *CacheOf[K, V]) storeUnchecked(ctx context.Context, f *flight, write client.Op) (current bool, err error) {
+	inTime := c.timeLeftInDoubt(f) > 0
+	current, err = c.store(ctx, f, write)
+	return current && inTime, err
 }
 
 // putAnswer returns the operation that stores a value or an absence for its whole TTL.
