@@ -206,6 +206,7 @@ groups:
         expr: |
           max by (job, database, prefix) (ringfort_quota_used_bytes / ringfort_quota_limit_bytes) >= 0.9
           unless max by (job, database, prefix) (ringfort_quota_exceeded) == 1
+          unless min by (job, database, prefix) (ringfort_quota_evicting) == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -442,6 +442,18 @@ tests:
         eval_time: 1h
         exp_samples: []
 
+  - name: RingfortQuotaNearlyFull is quiet when the quota evicts
+    interval: 1m
+    input_series:
+      - {series: 'ringfort_quota_used_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '93x60'}
+      - {series: 'ringfort_quota_limit_bytes{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '100x60'}
+      - {series: 'ringfort_quota_exceeded{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '0x60'}
+      - {series: 'ringfort_quota_evicting{job="ringfort",instance="n1",database="0",prefix="app/"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RingfortQuotaNearlyFull",alertstate="firing"}[1d])
+        eval_time: 1h
+        exp_samples: []
+
   - name: RingfortQuotaExceeded fires when writes are refused
     interval: 1m
     input_series:

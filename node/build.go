@@ -8,6 +8,7 @@ import (
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/backup/backupjob"
 	"github.com/ringfort/ringfort/node/backup/cuts"
@@ -93,7 +94,8 @@ func (n *Node) buildPorts(s *services, listeners *ports.Listeners) (err error) {
 		KV: n.kv, KeepAlive: s.keepAlive, Gate: n.gate, Guard: n.guard, Security: n.security,
 		Pool: n.pool, Forwarder: n.forwarder, Members: n.gossip.Members, Slow: n.repelsClients, Verdict: n.verdict,
 		Led: n.newServingView().Led, DiskFull: func() bool { return n.Store().Engine().Space().Level() != diskspace.OK },
-		Version: n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
+		Evictions: func(db database.Number) (uint64, bool) { return s.quotas.Evictions(db) },
+		Version:   n.deps.Version, Memory: n.deps.Memory, Clock: n.deps.Clock, Random: n.deps.Random, Logger: n.log,
 	})
 	if err != nil {
 		return err
@@ -238,7 +240,7 @@ func (n *Node) buildQuotas(s *services) error {
 	s.census = n.Store().NewCensus()
 	s.quotas = quotas.New(quotas.Options{
 		Self: n.self.ID, Map: n.maps.Map, NextMap: n.maps.Changed, Alive: n.alive, Meter: n.Store().NewUsageMeter(seed),
-		Enforce: n.kv.SetFullQuotas, Controller: n.controller, Logger: n.log,
+		Enforce: n.kv.SetFullQuotas, Credits: n.kv.Credits(), Controller: n.controller, Logger: n.log,
 		Peer: func(id shardmap.NodeID) peerv1.QuotaUsageClient {
 			return peerv1.NewQuotaUsageClient(n.pool.To(id, peers.StatusTimeout, wire.Unsent))
 		},

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringfort/ringfort/raftstore/group"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/raftstore/views/usage"
 	"github.com/ringfort/ringfort/shardmap"
@@ -19,7 +20,11 @@ func (s *Store) NewUsageMeter(seed uint64) *usage.Meter {
 func (s *Store) meteredReplicas() (replicas []usage.Replica) {
 	for _, g := range s.Groups() {
 		if g.Shard() != shardmap.SystemShard && !g.Blank() && g.Role().ServesNobody() == nil {
-			replicas = append(replicas, usage.Replica{Changes: g.Changes(), Leads: g.Leads(), Read: viewReader{g}.read})
+			r := usage.Replica{Changes: g.Changes(), Leads: g.Leads(), Read: viewReader{g}.read}
+			if r.Leads && g.Applied().Current().SiteMode == state.Serving { // a standby repeats the evictions of its primary
+				r.Remove = evicter{g}.remove
+			}
+			replicas = append(replicas, r)
 		}
 	}
 	return replicas

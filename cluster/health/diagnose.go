@@ -65,6 +65,7 @@ func Diagnose(answer *adminv1.ClusterStatusResponse, now time.Time) *Report {
 	status.SharedRestore = SharedRestoreOf(answer.GetSharedRestore())
 	status.LastSplit = lastSplitOf(answer.GetLastSplit())
 	status.quotas = answer.GetQuotas()
+	status.Eviction = evictionOf(status.quotas)
 	status.markLagging()
 	for _, p := range status.findProblems() {
 		if p.Severity = p.Code.Severity(); p.Severity == Warning {

@@ -21,18 +21,41 @@ func QuotaMessage(q prefixquota.Quota) *adminv1.Quota {
 	return &adminv1.Quota{Database: uint32(q.Database), Prefix: []byte(q.Prefix), LimitBytes: q.Limit, Evict: q.Evict}
 }
 
-// QuotaState describes a quota in a word or two, for kvctl and the console.
+// QuotaState describes a quota in a few words, for kvctl and the console.
 func QuotaState(u *adminv1.QuotaUsage) string {
 	q := QuotaOf(u.GetQuota())
 	switch {
+	case u.GetExceeded() && q.Evict:
+		return "exceeded, nothing to evict"
 	case u.GetExceeded():
 		return "exceeded"
 	case u.GetIncomplete():
 		return "measuring"
+	case u.GetNothingToEvict():
+		return "nothing to evict"
+	case q.Evict:
+		return "evicts"
 	case q.NearlyFull(u.GetUsedBytes()):
 		return "nearly full"
 	}
 	return "ok"
+}
+
+// Eviction describes the quotas that are set to evict.
+type Eviction struct {
+	Quotas uint32 `json:"quotas"`
+	Keys   uint64 `json:"evicted_keys"` // since the nodes started
+}
+
+func evictionOf(q *adminv1.QuotaSummary) *Eviction {
+	if q.GetEvicting() == 0 {
+		return nil
+	}
+	return &Eviction{Quotas: q.GetEvicting(), Keys: q.GetEvictedKeys()}
+}
+
+func (e *Eviction) String() string {
+	return english.Plural(int(e.Keys), "key", "") + " evicted under " + english.Plural(int(e.Quotas), "quota", "")
 }
 
 // HasFullQuotas reports whether the quota of any prefix is exceeded or nearly full.
@@ -42,7 +65,10 @@ func (s *Report) quotaProblems() (all []Problem) {
 	count := func(n uint32) string {
 		return english.Plural(int(n), "storage quota", "") + " " + english.PluralWord(int(n), "is", "are")
 	}
-	const hint = "kvctl quota list shows the prefixes; delete keys, or raise the limit (docs/operate/quotas.md)"
+	hint := "kvctl quota list shows the prefixes; delete keys, or raise the limit (docs/operate/quotas.md)"
+	if n := s.quotas.GetNothingToEvict(); n > 0 {
+		hint = count(n) + " unable to evict, because the remaining keys have no TTL or are locks; " + hint
+	}
 	if n := s.quotas.GetExceeded(); n > 0 {
 		all = append(all, Problem{Code: QuotaExceeded, What: fmt.Sprintf("%s exceeded, so writes that add data there are refused", count(n)), Hint: hint})
 	}

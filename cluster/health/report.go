@@ -45,6 +45,8 @@ type Report struct {
 
 	LastSplit *LastSplit `json:"last_split,omitempty"` // nil if the cluster has never split a shard by itself
 
+	Eviction *Eviction `json:"eviction,omitempty"` // nil unless a quota is set to evict
+
 	quotas *adminv1.QuotaSummary
 }
 

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"slices"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
@@ -14,7 +15,9 @@ func MergeQuotas[A interface{ GetQuotas() *adminv1.QuotaSummary }](answers ...A)
 		q := a.GetQuotas()
 		full = append(full, q.GetFullNamespaces()...)
 		nearlyFull = append(nearlyFull, q.GetNearlyFullNamespaces()...)
-		if q.GetExceeded() > worst.GetExceeded() || q.GetExceeded() == worst.GetExceeded() && q.GetNearlyFull() > worst.GetNearlyFull() {
+		order := cmp.Or(cmp.Compare(q.GetExceeded(), worst.GetExceeded()), cmp.Compare(q.GetNearlyFull(), worst.GetNearlyFull()),
+			cmp.Compare(q.GetEvicting(), worst.GetEvicting()), cmp.Compare(q.GetEvictedKeys(), worst.GetEvictedKeys()))
+		if order > 0 {
 			worst = q
 		}
 	}
@@ -34,5 +37,6 @@ func WithNamespaces(q *adminv1.QuotaSummary, full, nearlyFull []string) *adminv1
 	}
 	return &adminv1.QuotaSummary{
 		Exceeded: q.GetExceeded(), NearlyFull: q.GetNearlyFull(), FullNamespaces: first(full), NearlyFullNamespaces: first(nearlyFull),
+		Evicting: q.GetEvicting(), NothingToEvict: q.GetNothingToEvict(), EvictedKeys: q.GetEvictedKeys(),
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ringfort/ringfort/api/wire"
 	"github.com/ringfort/ringfort/cluster/gossip"
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/auth"
 	"github.com/ringfort/ringfort/node/auth/access"
 	"github.com/ringfort/ringfort/node/auth/security"
@@ -78,6 +79,7 @@ type Options struct {
 	Verdict   func() serving.Verdict
 	Led       func(shardmap.Record) bool // whether this node reaches a leader of a shard
 	DiskFull  func() bool
+	Evictions func(database.Number) (keys uint64, wholeDatabase bool)
 	Version   string
 	Memory    uint64 // what the process may use, or 0
 	Clock     clock.Clock
@@ -205,6 +207,7 @@ func (p *Ports) Serve(registerAdmin func(grpc.ServiceRegistrar)) {
 			Executor: p.executor, ShardTime: p.shardClock.Now, Self: p.o.Self.ID, Version: p.o.Version, Seed: p.o.Clock.WallMicros(), Logger: p.o.Logger,
 			Broker: p.broker, Waits: p.waits, Locks: p.locks, SentinelPort: sentinelPort, NotPrimary: p.o.Guard.NotPrimary,
 			Directory: p.directory, Sentinel: p.sentinel, SystemMemory: p.o.Memory, MaxClients: p.o.Listeners.maxClients, RefusedClients: p.o.Listeners.refusedRedisClients,
+			Evictions: p.o.Evictions,
 		})
 	}
 	if l := p.tracked(etcdPort); l != nil {

@@ -21,6 +21,7 @@ func (rep *Reporter) facts() metrics.NodeFacts {
 	for _, u := range rep.o.Quotas.Usage() {
 		f.Quotas = append(f.Quotas, metrics.Quota{
 			Database: u.Database.String(), Prefix: u.Prefix, Limit: u.Limit, Used: u.Bytes, Incomplete: u.Incomplete, Exceeded: u.Refusing,
+			Evicts: u.Evict && !u.NothingToEvict, Evicted: u.EvictedHere,
 		})
 	}
 	f.Namespaces = namespaceFacts(rep.o.Namespaces())

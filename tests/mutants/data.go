@@ -154,4 +154,16 @@ var data = []Mutant{
 		Edits: []Edit{{File: "internal/collection/budget.go", Old: " && r >= Rules6", New: ""}},
 		Suite: []string{"large-members"},
 	},
+	{
+		Name:  "eviction-ignores-a-change",
+		Bug:   "A key that lost its TTL after it was chosen is evicted (QU8).",
+		Edits: []Edit{{File: "raftstore/views/usage/evict.go", Old: ", Condition: state.IfVersion, IfVersion: v.version", New: ""}},
+		Suite: []string{"evictions"},
+	},
+	{
+		Name:  "eviction-takes-locks",
+		Bug:   "Locks, claims and marks are evicted (QU8).",
+		Edits: []Edit{{File: "raftstore/views/usage/evict.go", Old: "eviction.Protected(database.Key(key), text)", New: "eviction.Protected(database.Key(key), text[:0])"}},
+		Suite: []string{"evictions"},
+	},
 }

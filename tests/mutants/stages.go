@@ -114,6 +114,7 @@ var stages = []Stage{
 	{Name: "txn", Package: "./raftstore/txn", Limit: time.Minute},
 	{Name: "txn-rules", Package: "./raftstore/txn", Args: []string{"-run=^Test(TX|TheSteps|LargeVotes)"}, Limit: time.Minute},
 	{Name: "range-checks", Package: "./node/data/rangecheck", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
+	{Name: "evictions", Package: "./tests/gate/userlimits", Args: []string{"-run=^TestQU[89]"}, Limit: 5 * time.Minute},
 	{Name: "range-commits", Package: "./raftstore/txn", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
 	{Name: "range-client", Package: "./client", Args: []string{"-run=^TestRG"}, Limit: 5 * time.Minute},
 	{Name: "range-access", Package: "./tests/gate/clients", Args: []string{"-run=^TestRG[134]"}, Limit: 5 * time.Minute},

@@ -6,6 +6,7 @@ import (
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/eviction"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/txnsize"
@@ -49,6 +50,8 @@ type writeBatch struct {
 	coordinated  bool // it is a transaction over several slots
 	held, holder bool // it waits for a hold, or has one
 	inFlight     holds.Write
+	credit       eviction.Charge
+	lacksCredit  bool // it waits for an eviction
 	// refusals are the answers to those operations that turn out not to be retries. If there are any, the
 	// batch is only looked up.
 	refusals []error
@@ -79,9 +82,13 @@ func (s *Server) submitShard(t *shardBatch, in requestBatch) {
 	writes, reads = s.relay(t, writes, in), s.relay(t, reads, in)
 	writes, refused := t.separateRefused(writes)
 	byHolds := s.separateHeld(writes, in)
-	for _, writes := range [...][]int32{byHolds[0], byHolds[1], refused} {
+	free, charged := s.separateCharged(byHolds[0], in)
+	for _, writes := range [...][]int32{free, charged, byHolds[1], refused} {
 		for len(writes) > 0 {
 			n := writesInOneProposal(writes, in)
+			if !in.ordered { // BatchLen has divided those
+				n = s.withinCredit(n, func(i int) *kvv1.Operation { return in.ops[writes[i]] })
+			}
 			s.write(t, writes[:n], in)
 			writes = writes[n:]
 		}
@@ -134,6 +141,13 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 
 // start proposes or coordinates the batch. t is the transaction of its first operation, if any.
 func (b *writeBatch) start(t *kvv1.Txn) {
+	if b.refusals == nil && b.parkForCredit(t) {
+		return
+	}
+	b.startWithCredit(t)
+}
+
+func (b *writeBatch) startWithCredit(t *kvv1.Txn) {
 	if b.coordinated {
 		b.server.coordinate(b, t)
 		return
@@ -210,6 +224,7 @@ func (b *batch) tellRecord(rec shardmap.Record) {
 
 // done is the Write's Done.
 func (b *writeBatch) done(results []state.Result, shardVersion uint64, err error) {
+	b.credit.Settle()
 	awaitedBy := b.server.holds().Detach(&b.inFlight)
 	defer b.server.holds().Finish(awaitedBy) // after blocked writes have been parked
 	ops := b.write.Ops

@@ -48,7 +48,7 @@ func (s *Server) coordinate(b *writeBatch, t *kvv1.Txn) {
 	line.Synced = line.Begun // all its Raft rounds are reported as the wait for a quorum
 	s.transactions.Go(func() {
 		defer s.leaveParked()
-		s.coordinator.RunChecked(s.life, homeShard{localShard{b.group, s.coordinator}, b}, b.write.Ops[0], b.rangeCheck(t), b.write.Deadline, func(out txn.Outcome, err error) {
+		s.coordinator.RunChecked(s.life, homeShard{localShard{b.group, s.coordinator, s.credits}, b}, b.write.Ops[0], b.rangeCheck(t), b.write.Deadline, func(out txn.Outcome, err error) {
 			s.unpark(b)
 			a := &b.answers[0]
 			a.VersionsLost = out.VersionsLost

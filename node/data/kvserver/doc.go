@@ -39,7 +39,7 @@
 //     group and was not answered by it is OUTCOME_UNKNOWN for a write.
 //   - QU1: a leader refuses a client's write that may add data under an exceeded quota, and no other.
 //   - QU2: a move under an exceeded quota is admitted only if it writes nowhere else, and is then measured.
-//   - QU3: while no quota is exceeded, a request does not look at the quotas.
+//   - QU3: while no quota is exceeded and none evicts, a request does not look at the quotas.
 //   - HN4: a relayed operation keeps its request ID, and passes the checks and limits of its stream.
 //
 // # Transactions over several slots

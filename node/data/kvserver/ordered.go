@@ -31,7 +31,8 @@ var (
 // limits too, and every node accepts such a batch.
 func (s *Server) BatchLen(ops []*kvv1.Operation) int {
 	sizes := s.sizes.Load()
-	return s.batchLen(ops, min(sizes.frame, defaultFrameBytes), max(sizes.storedValue, defaultValueBytes))
+	n := s.batchLen(ops, min(sizes.frame, defaultFrameBytes), max(sizes.storedValue, defaultValueBytes))
+	return s.withinCredit(n, func(i int) *kvv1.Operation { return ops[i] })
 }
 
 // batchLen is BatchLen for a limit on the bytes of the batch, and a size that stored values may have.

@@ -9,6 +9,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	"github.com/ringfort/ringfort/internal/bulk"
 	"github.com/ringfort/ringfort/internal/clientmem"
+	"github.com/ringfort/ringfort/internal/eviction"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/workers"
@@ -45,6 +46,7 @@ type Server struct {
 	refusedForMemory atomic.Uint64
 	refusedScan      atomic.Pointer[limitRefusal]
 	fullQuotas       atomic.Pointer[prefixquota.Full]
+	credits          *eviction.Credits
 	heldWrites       sync.Map // the requests of each *writeBatch that waits for a hold
 	refusedWatch     atomic.Pointer[limitRefusal]
 	hub              *watchhub.Hub
@@ -86,6 +88,7 @@ func New(opts Options) (*Server, error) {
 		opts:     opts,
 		limits:   opts.Limits,
 		audience: newAudience(),
+		credits:  eviction.NewCredits(),
 		holders:  lease.NewRegistry(opts.Limits.MaxLeaseBytes),
 		draining: make(chan struct{}),
 		idle:     make(chan struct{}),

@@ -7,6 +7,7 @@ import (
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
 	"github.com/ringfort/ringfort/api/wire"
+	"github.com/ringfort/ringfort/internal/eviction"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
@@ -48,7 +49,7 @@ func (s *Server) applyStep(ctx context.Context, op state.Op) (res state.Result, 
 	var err error
 	if group, here := s.opts.Shards.LocalFor(to.slot); here {
 		to.shard = group.Record().Shard
-		if res, err = (localShard{group, s.coordinator}).Apply(ctx, op); err == nil {
+		if res, err = (localShard{group, s.coordinator, s.credits}).Apply(ctx, op); err == nil {
 			return res, nil
 		}
 	} else {
@@ -63,6 +64,7 @@ func (s *Server) applyStep(ctx context.Context, op state.Op) (res state.Result, 
 type localShard struct {
 	group       Group
 	coordinator *txn.Coordinator
+	credits     *eviction.Credits
 }
 
 // Arc implements txn.Shard.
@@ -74,6 +76,9 @@ func (l localShard) Apply(ctx context.Context, op state.Op) (state.Result, error
 		return state.Result{}, err
 	}
 	table, ops := l.group.Locks(), []state.Op{op}
+	credit := chargeFor(l.credits, l.group, ops)
+	defer credit.Settle()
+	credit.TryTake() // the coordinator has waited for credit, so this only makes the node measure sooner
 	turn, queues := table.NewTurn(ops), table.MustQueue(ops)
 	if queues && op.Step.Kind == state.StepTryPrepare {
 		if !turn.Try() { // TX3

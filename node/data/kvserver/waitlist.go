@@ -29,9 +29,10 @@ type parkedWrites struct{ ops, bytes atomic.Int64 }
 
 // parkedLimit returns the part of a limit that is open to the batch. Transactions over several slots
 // leave some of it to the writes that wait for them, such as the renewal of a lock that they compare.
-// Writes that wait for a hold must not crowd out the others, least of all its holder.
+// Writes that wait for a hold must not crowd out the others, least of all its holder. Those that wait for
+// an eviction wait only briefly, but all writes of a busy cache may do so at once.
 func (b *writeBatch) parkedLimit(limit int) int {
-	if b.holder {
+	if b.holder || b.lacksCredit {
 		return limit * parkedShare / 2
 	}
 	if b.held {

@@ -21,7 +21,7 @@ func (s *Service) ListQuotas(context.Context, *adminv1.ListQuotasRequest) (*admi
 	for _, u := range s.Usage() {
 		resp.Quotas = append(resp.Quotas, &adminv1.QuotaUsage{
 			Quota:     &adminv1.Quota{Database: uint32(u.Database), Prefix: []byte(u.Prefix), LimitBytes: u.Limit, Evict: u.Evict},
-			UsedBytes: u.Bytes, Incomplete: u.Incomplete, Exceeded: u.Refusing,
+			UsedBytes: u.Bytes, Incomplete: u.Incomplete, Exceeded: u.Refusing, NothingToEvict: u.NothingToEvict, EvictedKeys: u.total.evicted,
 		})
 	}
 	return resp, nil

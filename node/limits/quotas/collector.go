@@ -19,8 +19,10 @@ const (
 
 // total is what a quota uses in the whole cluster.
 type total struct {
-	bytes    uint64
-	complete bool
+	bytes     uint64
+	complete  bool
+	exhausted uint64 // the part of bytes that is on nodes which have nothing to evict
+	evicted   uint64 // keys
 }
 
 // totals are by the ID of the quota. A map is not modified once it is shared.
@@ -42,8 +44,9 @@ type received struct {
 // measured is one replica in a report.
 type measured struct {
 	*peerv1.ReplicaUsage
-	node    string
-	columns map[uint64]int
+	node      string
+	columns   map[uint64]int
+	evictions map[uint64]*peerv1.Evictions
 }
 
 func (m measured) slots() shardmap.Arc {
@@ -80,6 +83,9 @@ func (c *collector) add(req *peerv1.ExchangeUsageRequest, now time.Time) {
 		c.reports = make(map[string]received)
 	}
 	c.reports[req.GetNodeId()] = r
+	if len(req.GetEvictions()) > 0 { // old totals would renew credits in a full quota (QU9)
+		c.totals = nil
+	}
 }
 
 // expire forgets the reports of silent nodes (QU7).
@@ -105,6 +111,9 @@ func (c *collector) addUp(now time.Time) totals {
 			if _, done := c.totals[id]; !done {
 				c.totals[id] = totalOf(id, shards)
 			}
+			t := c.totals[id]
+			t.evicted += r.GetEvictions()[id].GetKeys()
+			c.totals[id] = t
 		}
 	}
 	return c.totals
@@ -116,7 +125,7 @@ func (c *collector) shards() (shards [][]measured) {
 	var all []measured
 	for node, r := range c.reports {
 		for _, replica := range r.GetReplicas() {
-			all = append(all, measured{replica, node, r.columns})
+			all = append(all, measured{replica, node, r.columns, r.GetEvictions()})
 		}
 	}
 	slices.SortFunc(all, moreTrusted)
@@ -153,6 +162,9 @@ func totalOf(quota uint64, shards [][]measured) (t total) {
 	for _, replicas := range shards {
 		bytes, complete := usageIn(quota, replicas)
 		t.bytes += bytes
+		if first := replicas[0]; first.Leads && first.evictions[quota].GetExhausted() {
+			t.exhausted += bytes
+		}
 		if complete {
 			counted += replicas[0].slots().Len()
 		}

@@ -27,15 +27,15 @@ func TestQU6_EachSlotCountsOnce(t *testing.T) {
 		replicas replicas
 		want     total
 	}{
-		"copies":           {replicas{replicaOf(0, all, 5, 10), replicaOf(0, all, 6, 11), replicaOf(0, all, 4, 12)}, total{11, true}},
-		"the leader":       {replicas{replicaOf(0, all, 5, 10, "leads"), replicaOf(0, all, 6, 11)}, total{10, true}},
-		"a former leader":  {replicas{replicaOf(0, all, 5, 10, "leads"), replicaOf(0, all, 6, 11, "leads")}, total{11, true}},
-		"a restart":        {replicas{replicaOf(0, all, 5, 1, "leads", "counting"), replicaOf(0, all, 5, 11)}, total{11, true}},
-		"all are counting": {replicas{replicaOf(0, all, 5, 1, "leads", "counting"), replicaOf(0, all, 5, 3, "counting")}, total{3, false}},
-		"a split":          {replicas{replicaOf(0, all, 5, 10), replicaOf(0, half, 6, 4), replicaOf(half, all, 6, 7)}, total{11, true}},
-		"half a split":     {replicas{replicaOf(0, all, 5, 10), replicaOf(half, all, 6, 7)}, total{7, false}},
-		"a merge":          {replicas{replicaOf(0, all, 7, 10), replicaOf(0, half, 6, 4), replicaOf(half, all, 6, 7)}, total{10, true}},
-		"a lost shard":     {replicas{replicaOf(0, half, 6, 4)}, total{4, false}},
+		"copies":           {replicas{replicaOf(0, all, 5, 10), replicaOf(0, all, 6, 11), replicaOf(0, all, 4, 12)}, total{bytes: 11, complete: true}},
+		"the leader":       {replicas{replicaOf(0, all, 5, 10, "leads"), replicaOf(0, all, 6, 11)}, total{bytes: 10, complete: true}},
+		"a former leader":  {replicas{replicaOf(0, all, 5, 10, "leads"), replicaOf(0, all, 6, 11, "leads")}, total{bytes: 11, complete: true}},
+		"a restart":        {replicas{replicaOf(0, all, 5, 1, "leads", "counting"), replicaOf(0, all, 5, 11)}, total{bytes: 11, complete: true}},
+		"all are counting": {replicas{replicaOf(0, all, 5, 1, "leads", "counting"), replicaOf(0, all, 5, 3, "counting")}, total{bytes: 3, complete: false}},
+		"a split":          {replicas{replicaOf(0, all, 5, 10), replicaOf(0, half, 6, 4), replicaOf(half, all, 6, 7)}, total{bytes: 11, complete: true}},
+		"half a split":     {replicas{replicaOf(0, all, 5, 10), replicaOf(half, all, 6, 7)}, total{bytes: 7, complete: false}},
+		"a merge":          {replicas{replicaOf(0, all, 7, 10), replicaOf(0, half, 6, 4), replicaOf(half, all, 6, 7)}, total{bytes: 10, complete: true}},
+		"a lost shard":     {replicas{replicaOf(0, half, 6, 4)}, total{bytes: 4, complete: false}},
 	} {
 		var col collector
 		now := time.Now()
@@ -59,13 +59,13 @@ func TestQU7_OldMeasurementsStopRefusingWrites(t *testing.T) {
 		total   total
 		refuses bool
 	}{
-		{0, total{100, true}, false},
-		{time.Second, total{101, false}, true}, // a part is enough
-		{time.Second, total{150, true}, true},
-		{holdFor / 2, total{10, false}, true},
-		{holdFor / 2, total{10, false}, false},
-		{time.Second, total{150, true}, true},
-		{time.Second, total{99, true}, false},
+		{0, total{bytes: 100, complete: true}, false},
+		{time.Second, total{bytes: 101, complete: false}, true}, // a part is enough
+		{time.Second, total{bytes: 150, complete: true}, true},
+		{holdFor / 2, total{bytes: 10, complete: false}, true},
+		{holdFor / 2, total{bytes: 10, complete: false}, false},
+		{time.Second, total{bytes: 150, complete: true}, true},
+		{time.Second, total{bytes: 99, complete: true}, false},
 	} {
 		now = now.Add(step.after)
 		l.accept(totals{quota.ID(): step.total}, now)
@@ -97,7 +97,7 @@ func TestQU2_MovesAreLimitedByWhatTheyHaveAdded(t *testing.T) {
 		{"it is lowered", gib, 50 * gib, true, false},
 	} {
 		l.table = prefixquota.NewTable([]prefixquota.Quota{{Scope: quota.Scope, Limit: step.limit}})
-		l.accept(totals{quota.ID(): {step.used, step.complete}}, now)
+		l.accept(totals{quota.ID(): {bytes: step.used, complete: step.complete}}, now)
 		full := l.full()
 		if far := full != nil && len(full.FarExceeded.Quotas()) > 0; far != step.far {
 			t.Errorf("%s: the refusal of moves is %v", step.what, far)

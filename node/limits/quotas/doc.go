@@ -5,10 +5,15 @@
 // the limits in its map, it tells its data service which quotas refuse writes. None of this needs the
 // system shard. Without quotas, nothing is measured or sent.
 //
+// While a quota evicts, each node removes its part of the surplus after an exchange, and then renews the
+// credit that its writers have used. Writers that use it up quickly cause more exchanges.
+//
 // # Invariants
 //
 //   - QU6: a total counts each slot at most once. If it lacks one, it is marked as incomplete.
 //   - QU7: a quota refuses writes only on the basis of measurements that are less than a minute old.
+//   - QU9: an evicting quota refuses writes only if no node has keys to evict. Writers wait instead, briefly,
+//     before they add more than a twentieth of the limit beyond the last measurement.
 //
 // # Goroutines and locks
 //

@@ -21,6 +21,11 @@ type Usage struct {
 	Bytes      uint64
 	Incomplete bool // some slots are not measured
 	Refusing   bool
+	// NothingToEvict says that the quota should evict, but no node has enough keys that may go.
+	NothingToEvict bool
+	EvictedHere    uint64 // keys, by this node
+
+	total total // of the last exchange
 }
 
 // ledger is what one node knows about the quotas.
@@ -68,8 +73,11 @@ func (l *ledger) usage() []Usage {
 	all := make([]Usage, len(l.table.Quotas()))
 	for i, q := range l.table.Quotas() {
 		id := q.ID()
-		bytes := max(l.totals[id].bytes, l.held[id].bytes)
-		all[i] = Usage{Quota: q, Bytes: bytes, Incomplete: !l.totals[id].complete, Refusing: q.Exceeded(bytes)}
+		t := l.totals[id]
+		u := Usage{Quota: q, Bytes: max(t.bytes, l.held[id].bytes), Incomplete: !t.complete, total: t}
+		u.NothingToEvict = q.Evict && q.Surplus(t.bytes) > 0 && t.exhausted == t.bytes
+		u.Refusing = q.Exceeded(u.Bytes) && (!q.Evict || u.NothingToEvict)
+		all[i] = u
 	}
 	return all
 }

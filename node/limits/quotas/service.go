@@ -3,12 +3,13 @@ package quotas
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
 	adminv1 "github.com/ringfort/ringfort/api/admin/v1"
 	peerv1 "github.com/ringfort/ringfort/api/peer/v1"
-	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/eviction"
 	"github.com/ringfort/ringfort/internal/kverr"
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/wake"
@@ -35,6 +36,7 @@ type Options struct {
 	Meter *usage.Meter
 	// Enforce is given the quotas that refuse writes, or nil. It must not block.
 	Enforce    func(*prefixquota.Full)
+	Credits    *eviction.Credits
 	Controller *controller.Controller
 	Logger     *slog.Logger
 }
@@ -45,7 +47,7 @@ type Service struct {
 	peerv1.UnsafeQuotaUsageServer
 
 	opts  Options
-	begun chan struct{} // there are quotas
+	begun chan struct{} // the quotas have changed
 
 	mu        sync.Mutex
 	setting   string // that the ledger's table is from
@@ -53,10 +55,16 @@ type Service struct {
 	collector collector
 	collects  bool // the last exchange was with this node itself
 	refusing  map[prefixquota.Scope]bool
+	nodes     int // that share the credits
+
+	evictions   map[uint64]*peerv1.Evictions // by the ID of each evicting quota; the values are immutable
+	evictedKeys uint64                       // under all quotas
 }
 
 // New returns a service, which the caller runs.
-func New(o Options) *Service { return &Service{opts: o, begun: make(chan struct{}, 1)} }
+func New(o Options) *Service {
+	return &Service{opts: o, begun: make(chan struct{}, 1), evictions: make(map[uint64]*peerv1.Evictions)}
+}
 
 // Run measures and enforces the quotas until ctx ends.
 func (s *Service) Run(ctx context.Context) {
@@ -64,17 +72,20 @@ func (s *Service) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { s.opts.Meter.Run(ctx) })
 	running.Go(func() { s.followMap(ctx) })
+	var due <-chan time.Time // nil without quotas
 	for {
+		urgent := false
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.begun:
+		case <-due:
+		case <-s.opts.Credits.Low():
+			urgent = true
 		}
-		for s.hasQuotas() {
-			s.exchange(ctx)
-			if clock.Sleep(ctx, exchangeEvery) != nil {
-				return
-			}
+		due = nil
+		if s.hasQuotas() {
+			due = time.After(s.round(ctx, urgent))
 		}
 	}
 }
@@ -97,7 +108,8 @@ func (s *Service) refresh() {
 	defer s.mu.Unlock()
 	m := s.opts.Map()
 	setting := m.Settings()[prefixquota.Setting]
-	if setting == s.setting {
+	nodes := len(m.Nodes())
+	if setting == s.setting && nodes == s.nodes {
 		return
 	}
 	table, err := prefixquota.Decode(setting)
@@ -105,12 +117,15 @@ func (s *Service) refresh() {
 		s.opts.Logger.Error("this node cannot read the storage quotas, and enforces none", "error", err)
 	}
 	s.setting = setting
+	s.nodes = nodes
 	s.ledger.table = table
+	s.keepEvictionsLocked()
 	if len(table.Quotas()) == 0 {
 		s.ledger.accept(nil, time.Now())
 		s.collector = collector{}
 	}
 	s.opts.Meter.SetQuotas(table)
+	s.opts.Credits.SetQuotas(table, nodes)
 	s.enforceLocked()
 	wake.Up(s.begun)
 }
@@ -141,6 +156,9 @@ func (s *Service) enforceLocked() {
 // exchange sends this node's measurements to the collector, and acts on the totals.
 func (s *Service) exchange(ctx context.Context) {
 	report := reportOf(s.opts.Self, s.opts.Meter.Report())
+	s.mu.Lock()
+	report.Evictions = maps.Clone(s.evictions)
+	s.mu.Unlock()
 	received := s.askEarlierNodes(ctx, report)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +190,7 @@ func (s *Service) askEarlierNodes(ctx context.Context, report *peerv1.ExchangeUs
 		}
 		received := make(totals)
 		for _, t := range resp.GetTotals() {
-			received[t.GetQuota()] = total{bytes: t.GetUsedBytes(), complete: !t.GetIncomplete()}
+			received[t.GetQuota()] = total{bytes: t.GetUsedBytes(), complete: !t.GetIncomplete(), exhausted: t.GetExhaustedBytes(), evicted: t.GetEvictedKeys()}
 		}
 		return received
 	}
@@ -198,7 +216,10 @@ func (s *Service) ExchangeUsage(_ context.Context, req *peerv1.ExchangeUsageRequ
 	}
 	resp := new(peerv1.ExchangeUsageResponse)
 	for _, id := range req.GetQuotas() {
-		resp.Totals = append(resp.Totals, &peerv1.QuotaTotal{Quota: id, UsedBytes: known[id].bytes, Incomplete: !known[id].complete})
+		t := known[id]
+		resp.Totals = append(resp.Totals, &peerv1.QuotaTotal{
+			Quota: id, UsedBytes: t.bytes, Incomplete: !t.complete, ExhaustedBytes: t.exhausted, EvictedKeys: t.evicted,
+		})
 	}
 	return resp, nil
 }
@@ -208,20 +229,31 @@ func (s *Service) Usage() []Usage {
 	s.refresh()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ledger.usage()
+	all := s.ledger.usage()
+	for i := range all {
+		all[i].EvictedHere = s.evictions[all[i].ID()].GetKeys()
+	}
+	return all
 }
 
-// Summary returns nil if no quota needs attention.
+// Summary returns nil if no quota evicts or needs attention.
 func (s *Service) Summary() *adminv1.QuotaSummary {
 	summary := new(adminv1.QuotaSummary)
 	for _, u := range s.Usage() {
 		if u.Refusing {
 			summary.Exceeded++
-		} else if u.NearlyFull(u.Bytes) {
+		} else if u.NearlyFull(u.Bytes) && (!u.Evict || u.NothingToEvict) {
 			summary.NearlyFull++
 		}
+		if u.Evict {
+			summary.Evicting++
+			summary.EvictedKeys += u.total.evicted
+		}
+		if u.NothingToEvict {
+			summary.NothingToEvict++
+		}
 	}
-	if summary.Exceeded+summary.NearlyFull == 0 {
+	if summary.Exceeded+summary.NearlyFull+summary.Evicting == 0 {
 		return nil
 	}
 	return summary

@@ -19,9 +19,10 @@ type quotaList struct {
 
 type quotaRow struct {
 	prefixquota.Quota
-	Used  uint64
-	Share meter
-	State badge
+	Used    uint64
+	Evicted int
+	Share   meter
+	State   badge
 }
 
 func quotasPage(r *request) (page, error) {
@@ -37,10 +38,11 @@ func quotasPage(r *request) (page, error) {
 			state.Level = bad
 		case u.GetIncomplete():
 			state.Level = neutral
+		case q.Evict && !u.GetNothingToEvict(): // a full cache is normal
 		case q.NearlyFull(u.GetUsedBytes()) || q.Exceeded(u.GetUsedBytes()):
 			state.Level = warning
 		}
-		list.Rows = append(list.Rows, quotaRow{q, u.GetUsedBytes(), newMeter(float64(u.GetUsedBytes()), float64(q.Limit)), state})
+		list.Rows = append(list.Rows, quotaRow{q, u.GetUsedBytes(), int(u.GetEvictedKeys()), newMeter(float64(u.GetUsedBytes()), float64(q.Limit)), state})
 	}
 	return page{template: "quotas", Title: "Quotas", Refresh: quotaRefresh, Data: list}, nil
 }

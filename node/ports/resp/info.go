@@ -79,7 +79,7 @@ func (c *conn) infoSection(title string) string {
 	case "Clients":
 		return lines("connected_clients", len(c.connections()), "blocked_clients", c.blocked.Load(), "maxclients", c.opts.MaxClients)
 	case "Memory":
-		return c.memoryStats()
+		return c.memoryStats(c.evictionPolicy())
 	case "CPU":
 		return cpuStats()
 	case "Persistence":
@@ -103,11 +103,19 @@ func (c *conn) infoSection(title string) string {
 	return ""
 }
 
+// evictionPolicy ignores quotas for a prefix, because job queues beside a cache would warn about them.
+func (c *conn) evictionPolicy() string {
+	if _, wholeDatabase := c.opts.Evictions(c.env.Database); wholeDatabase {
+		return "volatile-ttl"
+	}
+	return "noeviction"
+}
+
 // settings are the configuration parameters that tools ask for, as they apply to Ringfort.
 func (c *conn) settings() map[string]string {
 	return map[string]string{
 		"appendonly": "yes", "appendfsync": "always", "save": "", "databases": c.databases().String(), "timeout": "0",
-		"maxmemory": "0", "maxmemory-policy": "noeviction", notificationsSetting: string(c.opts.Notifier.Classes()),
+		"maxmemory": "0", "maxmemory-policy": c.evictionPolicy(), notificationsSetting: string(c.opts.Notifier.Classes()),
 		"maxclients": strconv.Itoa(c.opts.MaxClients), "proto-max-bulk-len": strconv.Itoa(c.env.MaxValueBytes()),
 	}
 }

@@ -11,13 +11,13 @@ import (
 
 // This file has what INFO says about the resources of the node. A field that is not measured is left out.
 
-func (s *Server) memoryStats() string {
+func (s *Server) memoryStats(policy string) string {
 	used, peak := heapBytes()
 	text := sizeLines("used_memory", used) + sizeLines("used_memory_rss", platform.ResidentMemory()) + sizeLines("used_memory_peak", peak)
 	if s.opts.SystemMemory > 0 {
 		text += sizeLines("total_system_memory", s.opts.SystemMemory)
 	}
-	return text + sizeLines("maxmemory", 0) + lines("maxmemory_policy", "noeviction",
+	return text + sizeLines("maxmemory", 0) + lines("maxmemory_policy", policy,
 		"mem_clients_normal", s.opts.Executor.Memory().InUse(), "number_of_cached_scripts", s.scripts.Cached())
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringfort/ringfort/internal/clock"
+	"github.com/ringfort/ringfort/internal/database"
 	"github.com/ringfort/ringfort/node/data/blocking"
 	"github.com/ringfort/ringfort/node/data/executor"
 	"github.com/ringfort/ringfort/node/ports/resp/advisorylock"
@@ -79,6 +80,8 @@ type Options struct {
 	SystemMemory   uint64 // what the process may use, or 0 if that is unknown
 	MaxClients     int
 	RefusedClients func() int64
+	// Evictions returns how many keys the node has evicted, and whether a quota evicts in all of a database.
+	Evictions func(database.Number) (keys uint64, wholeDatabase bool)
 }
 
 // Server serves the Redis ports of one node.

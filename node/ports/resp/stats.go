@@ -71,9 +71,10 @@ func (s *Server) totalStats() string {
 	for i := range s.stats.errors {
 		errors += s.stats.errors[i].Load()
 	}
+	evicted, _ := s.opts.Evictions(0)
 	return lines("total_connections_received", s.accepted.Load(), "total_commands_processed", calls,
 		"total_net_input_bytes", s.stats.received.Load(), "total_net_output_bytes", s.stats.sent.Load(),
-		"rejected_connections", s.opts.RefusedClients(), "evicted_keys", 0,
+		"rejected_connections", s.opts.RefusedClients(), "evicted_keys", evicted,
 		"keyspace_hits", s.engine.Hits.Load(), "keyspace_misses", s.engine.Misses.Load(), "total_error_replies", errors,
 		"pubsub_channels", s.opts.Broker.TopicCount(pubsub.Channel), "pubsub_patterns", s.opts.Broker.TopicCount(pubsub.Pattern),
 		"pubsubshard_channels", s.opts.Broker.TopicCount(pubsub.ShardChannel), "pubsub_dropped_subscribers", s.stats.droppedSubscribers.Load())

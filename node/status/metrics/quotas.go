@@ -7,6 +7,8 @@ type Quota struct {
 	Database, Prefix     string
 	Limit, Used          uint64
 	Incomplete, Exceeded bool
+	Evicts               bool   // it is set to evict, and has keys that may go
+	Evicted              uint64 // keys, by this node
 }
 
 func addQuotas(b *catalog, from Sources) {
@@ -27,4 +29,8 @@ func addQuotas(b *catalog, from Sources) {
 		func(q Quota) float64 { return truth(q.Exceeded) })
 	s.gauge("ringfort_quota_incomplete", "1 if some slots are not measured, so that the usage may be too low.",
 		"It is normal while the nodes count the keys of a new quota.", func(q Quota) float64 { return truth(q.Incomplete) })
+	s.gauge("ringfort_quota_evicting", "1 if the quota makes room by evicting keys. It is 0 while the quota has nothing to evict.", "",
+		func(q Quota) float64 { return truth(q.Evicts) })
+	s.counter("ringfort_quota_evicted_keys_total", "Keys that this node has evicted. Unlike the other series, add these up.",
+		"Raise the quota if the cache misses too often.", func(q Quota) float64 { return float64(q.Evicted) })
 }

@@ -180,6 +180,9 @@ func (m *Meter) openFeed(r Replica) (opened, missed bool) {
 func (m *Meter) recount(slots shardmap.Arc) {
 	for _, s := range m.samples {
 		s.doubt(slots)
+		if s.queue != nil {
+			clear(s.queue.first[slots.From:slots.To])
+		}
 	}
 	m.counts = slices.DeleteFunc(m.counts, func(c *count) bool { return slots.From <= c.slots.From && c.slots.To <= slots.To })
 	m.startCount(slots, func(*sample) bool { return true }, false)
@@ -215,7 +218,11 @@ func (m *Meter) forgetAbandoned(now time.Time) {
 func (m *Meter) apply(entry []state.Change) {
 	flushed := shardmap.Arc{From: shardmap.Slots}
 	for i := range entry {
-		switch c := &entry[i]; c.Kind {
+		c := &entry[i]
+		if c.Expires != 0 {
+			m.noteDeadline(c)
+		}
+		switch c.Kind {
 		case state.ChangePut:
 			m.observe(c.Key, sizeOf(c.Key, len(c.Value)))
 		case state.ChangeDelete, state.ChangeExpire:

@@ -14,6 +14,7 @@ import (
 	"github.com/ringfort/ringfort/internal/prefixquota"
 	"github.com/ringfort/ringfort/internal/wake"
 	"github.com/ringfort/ringfort/raftstore/history/changes"
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/scan"
 	"github.com/ringfort/ringfort/shardmap"
 )
@@ -39,7 +40,12 @@ type Replica struct {
 	Leads   bool
 	// Read calls fn with a cursor over a new view, and with the slots that the view has.
 	Read func(ctx context.Context, fn func(scan.Cursor, shardmap.Arc) error) error
+	// Remove is nil unless the replica leads a shard that takes writes.
+	Remove RemoveFunc
 }
+
+// RemoveFunc proposes deletes, and reports for each whether it is known to be applied.
+type RemoveFunc func(ctx context.Context, deletes []state.Op) []bool
 
 // Options configure a Meter. All are required.
 type Options struct {
@@ -114,6 +120,29 @@ func (m *Meter) Report() Report {
 		report.Replicas = append(report.Replicas, r)
 	}
 	return report
+}
+
+// CatchUp takes the changes that have been applied so far. If urgent is set, it does not leave new quotas
+// and changed collections to their next turn either.
+func (m *Meter) CatchUp(ctx context.Context, urgent bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if urgent {
+		m.adopt(*m.wanted.Load())
+	}
+	if len(m.samples) == 0 || ctx.Err() != nil {
+		return
+	}
+	m.follow()
+	if !urgent {
+		return
+	}
+	m.backlog.beginRound()
+	for range m.feeds.open {
+		if m.measureCollections(ctx) != nil {
+			return // the keys stay in the backlog, and step reports a lasting failure
+		}
+	}
 }
 
 // RecordsRead returns how many records of the store the meter has visited.
@@ -208,6 +237,11 @@ func (m *Meter) adopt(t prefixquota.Table) {
 			s.addUp(len(m.feeds.open) + 1)
 			added[s] = true
 		}
+		if !q.Evict {
+			s.queue = nil
+		} else if s.queue == nil {
+			s.queue = new(queue)
+		}
 		m.samples = append(m.samples, s)
 	}
 	m.counts = slices.DeleteFunc(m.counts, func(c *count) bool { return !m.narrow(c) })
@@ -244,8 +278,12 @@ func (m *Meter) readSome(ctx context.Context, followed bool) {
 		return
 	}
 	m.nextRead = time.Now().Add(retryAfter)
-	if ctx.Err() == nil && !began.Before(m.nextLog) {
-		m.nextLog = began.Add(logEvery)
+	m.logFailedRead(ctx, err)
+}
+
+func (m *Meter) logFailedRead(ctx context.Context, err error) {
+	if now := time.Now(); ctx.Err() == nil && !now.Before(m.nextLog) {
+		m.nextLog = now.Add(logEvery)
 		m.opts.Logger.Warn("could not read a replica to measure the storage quotas; retrying", "error", err)
 	}
 }

@@ -26,6 +26,7 @@ type records struct {
 	bounded bool
 	began   time.Time
 	timedAt int // the cost at the last look at the clock
+	over    bool
 }
 
 func newRecords(at scan.Cursor) *records { return &records{at: at, began: time.Now()} }
@@ -33,11 +34,11 @@ func newRecords(at scan.Cursor) *records { return &records{at: at, began: time.N
 func (m *Meter) charge(r *records) { m.read += r.visited }
 
 func (r *records) spent() bool {
-	if r.cost-r.timedAt < clockCost {
-		return false
+	if !r.over && r.cost-r.timedAt >= clockCost {
+		r.timedAt = r.cost
+		r.over = r.cost >= stepCost || time.Since(r.began) >= stepTime
 	}
-	r.timedAt = r.cost
-	return r.cost >= stepCost || time.Since(r.began) >= stepTime
+	return r.over
 }
 
 // bound spares the cursor the deleted keys beyond a range. The next move must be a seek.

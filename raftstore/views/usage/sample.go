@@ -62,6 +62,7 @@ type sample struct {
 	owners *owners
 	sums   []uint64 // of the weights, by owner
 	stale  bool     // a changed collection was not measured
+	queue  *queue   // nil unless the quota evicts
 }
 
 func newSample(o *owners) *sample { return &sample{keys: make(map[keyID]entry), owners: o} }

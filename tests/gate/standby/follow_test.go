@@ -44,6 +44,25 @@ func TestSB1_LargeCollectionsArriveWhole(t *testing.T) {
 	})
 }
 
+func TestSB1_AStandbyRepeatsEvictionsAndMakesNone(t *testing.T) {
+	inPair(t, func(p *pair) {
+		p.connect()
+		p.must(p.a.SetEvictingQuota(p.Context(), 0, "a/", 2000))
+		p.must(p.b.SetEvictingQuota(p.Context(), 0, "a/", 10))
+		for i := range 10 {
+			p.must(p.a.redis(fmt.Sprintf("SET a/%d %0500d EX 3600", i, i)))
+		}
+		time.Sleep(30 * time.Second)
+		theirs, err := p.a.Servers[0].Quotas(p.Context())
+		p.must(err)
+		ours, err := p.b.Servers[0].Quotas(p.Context())
+		p.must(err)
+		if theirs[0].EvictedKeys == 0 || ours[0].EvictedKeys > 0 || ours[0].UsedBytes != theirs[0].UsedBytes || ours[0].Exceeded {
+			p.Fatalf("the primary has %v, and the standby %v", theirs, ours)
+		}
+	})
+}
+
 // The leader crashes after each few entries of the load, which is mostly in the middle of a slot.
 func TestSB1_ALoadResumesWithinASlot(t *testing.T) {
 	inPair(t, func(p *pair) {
@@ -309,7 +328,7 @@ func TestRevocationsAndSettingsArriveEncrypted(t *testing.T) {
 		p.a.Access.Users[0].Disabled = true
 		p.a.StoreAccess()
 		p.must(errorOf(p.a.SetSetting(t.Context(), "repair-after", "47m")))
-		p.must(errors.Join(p.a.SetQuota(t.Context(), 0, "a/", 100), p.a.SetQuota(t.Context(), 3, "", 200)))
+		p.must(errors.Join(p.a.SetEvictingQuota(t.Context(), 0, "a/", 100), p.a.SetQuota(t.Context(), 3, "", 200)))
 		time.Sleep(10 * time.Second)
 		nodetest.StartNodes(t, p.b.Servers...)
 		p.must(errorOf(p.promote(&adminv1.PromoteRequest{Force: true})))
@@ -319,7 +338,7 @@ func TestRevocationsAndSettingsArriveEncrypted(t *testing.T) {
 		if settings := p.b.Servers[0].Node().Map().Settings(); err != nil || !proto.Equal(got.Table, p.a.Access) || settings["repair-after"] != "47m" {
 			t.Fatalf("the standby has %v and %v: %v", got, settings, err)
 		}
-		if quotas, err := p.b.Servers[0].Quotas(t.Context()); len(quotas) != 2 || quotas[0].Quota.LimitBytes != 100 || quotas[1].Quota.LimitBytes != 300 {
+		if quotas, err := p.b.Servers[0].Quotas(t.Context()); len(quotas) != 2 || quotas[0].Quota.LimitBytes != 100 || !quotas[0].Quota.Evict || quotas[1].Quota.LimitBytes != 300 {
 			t.Fatalf("the standby has the quotas %v: %v", quotas, err)
 		}
 		if keys := p.b.Servers[0].Node().Map().Settings()["backup-keys"]; keys != p.a.env.ToKey {

@@ -42,7 +42,8 @@ The change history line says how far back watches can resume in every shard, and
 -o json prints cluster_id, map_epoch, replication_factor, healthy, problems, warnings, nodes,
 shards, leaders and history. Problems and warnings have code, severity, nodes, shards, what and hint;
 docs/troubleshooting.md lists the codes. Leaders have shard, name, id and address. After an
-automatic split, last_split has time, shard and reason.`,
+automatic split, last_split has time, shard and reason. If quotas evict, eviction has quotas and
+evicted_keys.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := env.Cluster.Status(cmd.Context())
 			if err != nil {
@@ -108,6 +109,9 @@ func printStatus(out *output.Printer, s *health.Report) error {
 	}
 	if s.History != nil {
 		fmt.Fprintf(out.Stdout, "change history: %s\n", s.History)
+	}
+	if s.Eviction != nil {
+		fmt.Fprintf(out.Stdout, "eviction: %s\n", s.Eviction)
 	}
 	if s.Reshard != nil {
 		fmt.Fprintf(out.Stdout, "resharding %s\n", s.Reshard)

@@ -54,6 +54,7 @@ func (f *scopeFlags) scope(text string) (prefixquota.Scope, error) {
 
 func setCommand(env *cmdenv.Env) *cobra.Command {
 	var f scopeFlags
+	var evict bool
 	cmd := &cobra.Command{
 		Use:        "set PREFIX SIZE",
 		SuggestFor: []string{"add", "create"},
@@ -66,8 +67,13 @@ prefixes continue, and writes resume when enough has been deleted. The limit is 
 a change within seconds, and their estimate is usually within 1 %. If several quotas cover a key, all
 apply. The command needs the permission to grant.
 
--o json prints database, prefix, limit_bytes and previous_limit_bytes (null for a new quota).`,
-		Example: "  kvctl quota set app/ 10GiB\n  kvctl quota set '' 500MB --database 3",
+With --evict, the prefix is a cache. From 90 % of the limit, the cluster deletes its keys with a TTL,
+those that expire soonest first, and refuses writes only if none are left. It spares the locks of the Go
+client, but not those of other clients, so keep those outside PREFIX. Setting the quota again without
+--evict ends eviction.
+
+-o json prints database, prefix, limit_bytes, evict and previous_limit_bytes (null for a new quota).`,
+		Example: "  kvctl quota set app/ 10GiB\n  kvctl quota set cache/ 2GiB --evict\n  kvctl quota set '' 500MB --database 3",
 		Args:    cmdline.Arguments("PREFIX", "SIZE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			scope, err := f.scope(args[0])
@@ -78,9 +84,10 @@ apply. The command needs the permission to grant.
 			if err != nil {
 				return exit.Usagef("", "SIZE: %v", err)
 			}
-			return set(cmd.Context(), env, f.Coding, prefixquota.Quota{Scope: scope, Limit: limit})
+			return set(cmd.Context(), env, f.Coding, prefixquota.Quota{Scope: scope, Limit: limit, Evict: evict})
 		},
 	}
+	cmd.Flags().BoolVar(&evict, "evict", false, "make room by deleting the keys that expire soonest, instead of refusing writes")
 	f.register(cmd)
 	return cmd
 }
@@ -93,7 +100,7 @@ func set(ctx context.Context, env *cmdenv.Env, coding output.Coding, q prefixquo
 		return exit.Usagef("omit the asterisk; if the keys do contain it, pass PREFIX with --hex or --base64", "PREFIX is literal, not a pattern")
 	}
 	req := &adminv1.SetQuotaRequest{Quota: health.QuotaMessage(q)}
-	resp, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.Conn.SetQuota, req)
+	resp, err := admin.Call(ctx, env.SystemLeader(env.TimeoutOr(cmdenv.FailoverTimeout)), admin.SetQuota, req)
 	if err != nil {
 		return err
 	}
@@ -101,12 +108,12 @@ func set(ctx context.Context, env *cmdenv.Env, coding output.Coding, q prefixquo
 		env.Out.Note("warning: the quota is %d bytes; for another unit, write for example 10GiB", q.Limit)
 	}
 	var previous any
-	text := fmt.Sprintf("set a quota of %s for %s", humanize.IBytes(q.Limit), q.Scope)
+	text := fmt.Sprintf("set a quota of %s for %s", q.Describe(), q.Scope)
 	if was := resp.GetPreviousLimitBytes(); was != 0 {
 		previous = was
-		text += "; it was " + humanize.IBytes(was)
+		text += "; it was " + prefixquota.Quota{Limit: was, Evict: resp.GetPreviousEvict()}.Describe()
 	}
-	result := append(scopeJSON(coding, q.Scope), output.Object{{"limit_bytes", q.Limit}, {"previous_limit_bytes", previous}}...)
+	result := append(scopeJSON(coding, q.Scope), output.Object{{"limit_bytes", q.Limit}, {"evict", q.Evict}, {"previous_limit_bytes", previous}}...)
 	return output.Applied(env.Out.Result(result, text))
 }
 
@@ -156,13 +163,15 @@ func listCommand(env *cmdenv.Env) *cobra.Command {
 		Long: `Show the quotas of all databases, and how much of each is used. The command reads no keys, and works
 without a quorum. It needs the permission to grant. STATE is one of:
 
-  ok           the usage is below 90 % of the limit
-  nearly full  it is between that and the limit
-  exceeded     writes that add data are refused
-  measuring    some keys have not been counted yet, so the usage may be too low
+  ok                the usage is below 90 % of the limit
+  nearly full       it is between that and the limit
+  exceeded          writes that add data are refused
+  evicts            the quota makes room when it has to, so any usage is normal
+  nothing to evict  it should, but the remaining keys have no TTL or are locks
+  measuring         some keys have not been counted yet, so the usage may be too low
 
 -o json prints quotas. Each has database, prefix (or prefix_base64), limit_bytes, used_bytes,
-exceeded and incomplete.`,
+exceeded, incomplete, evict, nothing_to_evict and evicted_keys (since the nodes started).`,
 		Example: "  kvctl quota list",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return list(cmd.Context(), env, coding) },
 	}
@@ -181,6 +190,7 @@ func list(ctx context.Context, env *cmdenv.Env, coding output.Coding) error {
 		q := health.QuotaOf(u.GetQuota())
 		objects = append(objects, append(scopeJSON(coding, q.Scope), output.Object{
 			{"limit_bytes", q.Limit}, {"used_bytes", u.GetUsedBytes()}, {"exceeded", u.GetExceeded()}, {"incomplete", u.GetIncomplete()},
+			{"evict", q.Evict}, {"nothing_to_evict", u.GetNothingToEvict()}, {"evicted_keys", u.GetEvictedKeys()},
 		}...))
 		prefix := coding.Printable(q.Prefix)
 		if q.Prefix == "" {
