@@ -81,7 +81,7 @@ func TestHitsOfOneGetManyShowOneMoment(t *testing.T) {
 				if _, err := writer.Put(t.Context(), key, []byte(value)); err != nil {
 					t.Fatal(err)
 				}
-				if item, err := reader.Get(t.Context(), key); err != nil || item.Served.Lease != client.LeaseGranted {
+				if item, err := reader.Get(t.Context(), key, client.LeaseIfPresent()); err != nil || item.Served.Lease != client.LeaseGranted {
 					t.Fatal(item, err)
 				}
 			}
