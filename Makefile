@@ -9,7 +9,7 @@ VERSIONPKG := github.com/ringfort/ringfort/internal/version
 LDFLAGS    := -s -w -X $(VERSIONPKG).Version=$(VERSION) -X $(VERSIONPKG).Commit=$(COMMIT) -X $(VERSIONPKG).Date=$(DATE)
 TOOL       := $(GO) tool -modfile=$(CURDIR)/tools/go.mod
 TESTSUM    := $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped -- -vet=off# make lint runs vet
-MODULES    := tests/peers tests/redis deploy/dist# with dependencies that nobody should inherit; run go mod tidy there too when go.mod has changed
+MODULES    := tests/peers tests/postgres tests/redis deploy/dist# with dependencies that nobody should inherit; run go mod tidy there too when go.mod has changed
 CLUSTER    ?= .local-cluster
 SAMPLE     := deploy/sample.ndjson
 PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
@@ -25,7 +25,7 @@ export GOFLAGS     += -trimpath -gcflags=all=-dwarf=false
 
 # The compiler, the linters and the tests are faster with more memory. Benchmarks and the nodes of
 # make cluster keep Go's default.
-build lint typecheck test test-gate race-quick test-redis: export GOGC ?= 400
+build lint typecheck test test-gate race-quick test-redis test-postgres: export GOGC ?= 400
 
 # A package's folder decides its first tier. The gate includes the quick tier, and the soak repeats the
 # packages that do more there. The targets of single suites run them at full size.
@@ -35,7 +35,7 @@ GATE  = ./tests/gate/... ./cmd/kvctl/tests/gate/... $(QUICK)
 SOAK  = ./tests/soak/... $(sort $(dir $(shell find . -name node_modules -prune -o -name '*_test.go' -exec grep -lE 'testtier\.(Soak|Pick)' {} +)))
 
 # These suites use the programs in bin instead of linking their own.
-PREBUILT := test test-gate test-soaked test-redis test-redis-go upgrade
+PREBUILT := test test-gate test-soaked test-redis test-redis-go test-postgres bench-postgres upgrade
 $(PREBUILT): build
 $(PREBUILT): export TEST_PROGRAMS := $(CURDIR)/bin
 

@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: gomod
-    directories: [/, /tools, /deploy/dist, /tests/peers, /tests/redis]
+    directories: [/, /tools, /deploy/dist, /tests/peers, /tests/postgres, /tests/redis]
     schedule: {interval: monthly}
     groups:
       modules: {patterns: ["*"]}

@@ -281,6 +281,21 @@ lint-redis-apps: ## check the programs that run the applications
 	tests/redis/install.sh lint-apps
 	cd tests/redis/apps/programs && node_modules/.bin/tsc && mypy *.py && ruby -wc sidekiq_app.rb && printf '%s\n' *.php | xargs -n 1 php -l
 
+##@ PostgreSQL
+
+# The tests mostly wait, so more of them run at once than there are cores.
+.PHONY: test-postgres
+test-postgres: postgres-packages ## run the read-through cache in front of PostgreSQL, with killed writers and beside the last release (ONLY=pattern)
+	cd tests/postgres && $(GO) test -vet=off -count=1 -v -timeout 20m -parallel 6 -run '$(ONLY)' .
+
+.PHONY: bench-postgres
+bench-postgres: postgres-packages ## compare the CPU time and latency of queries with those of cache misses and hits (DURATION=2s)
+	cd tests/postgres && $(GO) test -vet=off -count=1 -v -run TestCosts . -postgres.measure $(or $(DURATION),2s)
+
+.PHONY: postgres-packages
+postgres-packages: linux-only ## install Debian's PostgreSQL if it is missing; starts no service
+	@tests/postgres/install.sh
+
 ##@ etcd
 
 ETCDTEST = PATH="$(CURDIR)/bin:$$PATH" $(GO) test -count=1 -v -timeout 60m ./tests/etcd -etcd.run

@@ -78,6 +78,9 @@ func (n *Node) Stop() {
 // Kill ends the process at once. It may have ended by itself.
 func (n *Node) Kill() { _ = n.cmd.Process.Kill() }
 
+// PID is that of the latest process.
+func (n *Node) PID() int { return n.cmd.Process.Pid }
+
 // Wait returns the exit code once the process has ended, -1 if it was killed.
 func (n *Node) Wait() int {
 	<-n.died

@@ -56,6 +56,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		once("examples", "test-examples"),
 		seeded("redis", 1, "redis-clients COMMANDS=50000", 1),
 		once("redis-apps", "redis-apps redis-apps-faults ONLY=./Ringfort JOBS=1000 ROUNDS=1"),
+		once("postgres", "test-postgres"),
 		once("secure", "secure"),
 		seeded("restart", 1, "restart ROUNDS=#", 1),
 		seeded("recording", 1, "drill-recording SIZE=short", 1),
