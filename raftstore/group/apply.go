@@ -104,6 +104,8 @@ type batchEffects struct {
 	merge   bool   // it was a step of a merge
 	term    uint64 // of the last entry; 0 when nothing was new
 
+	canceled []state.CanceledDeadline
+
 	previousBytes int // in changed; the size of the batch does not show them
 
 	discard     *state.Discard    // the last entry, if it is one
@@ -216,6 +218,7 @@ func (g *Group) applyLog(batch state.Batch, l *raft.Log, e *batchEffects) (err e
 	e.marks = g.machine.Verifications()
 	e.locks.Append(g.machine.LockChanges())
 	e.garbage = append(e.garbage, g.machine.Garbage()...)
+	e.canceled = append(e.canceled, g.machine.CanceledDeadlines()...)
 	e.owners = append(e.owners, g.machine.RegistrationChanges()...)
 	if c := g.machine.Changes(); len(c) > 0 {
 		e.changed = append(e.changed, changes.NewEntry(c, l.Data))
@@ -241,7 +244,7 @@ func ApplyConfiguration(m *state.Machine, w state.Writer, l *raft.Log) error {
 // tell shows a committed batch's effects to all who wait for them.
 func (g *Group) tell(e *batchEffects) {
 	g.tellObserver(e)
-	g.cleanup.Applied(e.changed, e.garbage)
+	g.cleanup.Applied(e.changed, e.canceled, e.garbage)
 	// Before anybody can know that it is applied: a watch that begins after what is
 	// applied begins after what it has.
 	if e.discard == nil {

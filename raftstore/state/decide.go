@@ -553,6 +553,7 @@ func (d *decision) write(version uint64) error {
 			}
 		}
 		if t.stored != 0 && t.stored != t.value.Expires {
+			m.canceled = append(m.canceled, CanceledDeadline{d.slotOf(t.key), t.stored, t.version})
 			if err := m.unindex(d.b, d.slotOf(t.key), t.stored, t.key); err != nil {
 				return err
 			}

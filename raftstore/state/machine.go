@@ -31,14 +31,15 @@ type Machine struct {
 
 	lostWhileFrozen bool // see noteLostWrites
 
-	marks      []VerifyID      // of the last entry applied
-	changes    []Change        // likewise
-	garbage    []Garbage       // likewise
-	spent      collection.Cost // likewise
-	rules      Rules           // likewise
-	faults     []error         // likewise
-	unranked   [][]byte        // likewise
-	resolved   collection.Cost // the part of spent that went into applying intents
+	marks      []VerifyID         // of the last entry applied
+	changes    []Change           // likewise
+	garbage    []Garbage          // likewise
+	spent      collection.Cost    // likewise
+	rules      Rules              // likewise
+	faults     []error            // likewise
+	unranked   [][]byte           // likewise
+	resolved   collection.Cost    // the part of spent that went into applying intents
+	canceled   []CanceledDeadline // of the last entry applied
 	previous   previousBudget
 	key, value []byte // scratch
 }
@@ -255,6 +256,7 @@ const maxScratch = 64 << 10
 func (m *Machine) ApplyEntry(b Batch, index, term uint64, data []byte) (Entry, []Result, error) {
 	m.marks, m.changes, m.open.changes = m.marks[:0], m.changes[:0], LockChanges{}
 	m.ephemeral.changes, m.resolved = nil, collection.Cost{}
+	m.canceled = m.canceled[:0]
 	m.garbage, m.spent, m.faults, m.unranked = nil, collection.Cost{}, nil, nil
 	if err := m.advance(index, term); err != nil {
 		return Entry{}, nil, err

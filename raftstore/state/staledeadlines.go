@@ -9,6 +9,16 @@ import (
 
 // This file removes the entries that plain puts and deletes leave in the expiration index (docs/design/exactly-once.md).
 
+// CanceledDeadline is an entry that did not become stale, because the write that replaced it removed it too.
+type CanceledDeadline struct {
+	Slot    shardmap.Slot
+	Time    uint64
+	Version uint64 // that its key had
+}
+
+// CanceledDeadlines returns those of the last entry applied, until the next one is.
+func (m *Machine) CanceledDeadlines() []CanceledDeadline { return m.canceled }
+
 // Unindex returns the operation that removes earlier expiration times of a key from the index.
 // Its value is the times as u64 BE.
 func Unindex(key []byte, deadlines []uint64) Op {

@@ -2,8 +2,10 @@ package cleanup
 
 import (
 	"container/heap"
+	"math"
 	"sync"
 
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -11,9 +13,19 @@ import (
 // the first entry of the slot's expiration index, but never later.
 type deadlines struct {
 	mu     sync.Mutex
-	at     map[shardmap.Slot]uint64
-	byTime slotHeap // an item is outdated unless at has the same time
+	at     map[shardmap.Slot]slotDeadlines
+	byTime slotHeap // an item is outdated unless it has its slot's queued time
 }
+
+// slotDeadlines keeps one early write apart from the others. Most short TTLs, such as those of claims, are
+// replaced long before they are due, and the slot's index then need not be read at that time.
+type slotDeadlines struct {
+	early, version uint64 // the deadline and the version of that write
+	others         uint64 // no other deadline is earlier
+	queued         uint64 // no later than either
+}
+
+const never = math.MaxUint64
 
 // dueSlot is a slot and the shard time from which it may need cleanup.
 type dueSlot struct {
@@ -21,18 +33,54 @@ type dueSlot struct {
 	due  uint64
 }
 
-// note records that a key of the slot has this deadline.
+// note records that any number of the slot's keys may have this deadline or later ones.
 func (d *deadlines) note(slot shardmap.Slot, deadline uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if old, ok := d.at[slot]; ok && old <= deadline {
-		return
+	s := d.getLocked(slot)
+	s.others = min(s.others, deadline)
+	d.setLocked(slot, s)
+}
+
+// noteWrite records that a write has given one key of the slot this deadline.
+func (d *deadlines) noteWrite(slot shardmap.Slot, deadline, version uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.getLocked(slot)
+	s.others = min(s.others, max(s.early, deadline))
+	if deadline < s.early {
+		s.early, s.version = deadline, version
 	}
+	d.setLocked(slot, s)
+}
+
+// cancel forgets a write, if it is the one that was kept apart.
+func (d *deadlines) cancel(c state.CanceledDeadline) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if s := d.getLocked(c.Slot); s.early == c.Time && s.version == c.Version {
+		s.early = never
+		d.setLocked(c.Slot, s)
+	}
+}
+
+func (d *deadlines) getLocked(slot shardmap.Slot) slotDeadlines {
+	if s, ok := d.at[slot]; ok {
+		return s
+	}
+	return slotDeadlines{early: never, others: never, queued: never}
+}
+
+// setLocked queues the slot again only for an earlier time. A later one is left to take.
+func (d *deadlines) setLocked(slot shardmap.Slot, s slotDeadlines) {
 	if d.at == nil {
-		d.at = make(map[shardmap.Slot]uint64)
+		d.at = make(map[shardmap.Slot]slotDeadlines)
 	}
-	d.at[slot] = deadline
-	heap.Push(&d.byTime, dueSlot{slot, deadline})
+	if first := min(s.early, s.others); first < s.queued {
+		s.queued = first
+		heap.Push(&d.byTime, dueSlot{slot, first})
+	}
+	d.at[slot] = s
 	d.trimLocked()
 }
 
@@ -42,8 +90,8 @@ func (d *deadlines) trimLocked() {
 		return
 	}
 	d.byTime = d.byTime[:0]
-	for s, at := range d.at {
-		d.byTime = append(d.byTime, dueSlot{s, at})
+	for slot, s := range d.at {
+		d.byTime = append(d.byTime, dueSlot{slot, s.queued})
 	}
 	heap.Init(&d.byTime)
 }
@@ -52,7 +100,7 @@ func (d *deadlines) trimLocked() {
 func (d *deadlines) has(slot shardmap.Slot) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.at[slot] != 0
+	return d.getLocked(slot).queued != never
 }
 
 // anyDue reports whether take may find a slot.
@@ -68,9 +116,19 @@ func (d *deadlines) take(now uint64) (dueSlot, bool) {
 	defer d.mu.Unlock()
 	for len(d.byTime) > 0 && d.byTime[0].due <= now {
 		first := heap.Pop(&d.byTime).(dueSlot)
-		if d.at[first.slot] == first.due {
-			delete(d.at, first.slot)
-			d.trimLocked()
+		s := d.getLocked(first.slot)
+		if s.queued != first.due {
+			continue
+		}
+		due := min(s.early, s.others)
+		if due != first.due && due != never { // its time was canceled
+			s.queued = never
+			d.setLocked(first.slot, s)
+			continue
+		}
+		delete(d.at, first.slot)
+		d.trimLocked()
+		if due != never {
 			return first, true
 		}
 	}

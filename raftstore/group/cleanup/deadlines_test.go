@@ -1,10 +1,12 @@
 package cleanup
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/shardmap"
 )
 
@@ -52,6 +54,44 @@ func TestDeadlinesAreTakenInTheirOrder(t *testing.T) {
 		}
 		if len(want) != 0 {
 			t.Fatalf("forgotten: %v", want)
+		}
+	})
+}
+
+// Entries share times and versions, and a sweep tells only the times of those that it leaves.
+func TestACanceledDeadlineDelaysNoOther(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var d deadlines
+		var index []state.CanceledDeadline
+		var version uint64
+		for now := range uint64(100) {
+			switch rapid.IntRange(0, 3).Draw(t, "step") {
+			case 0, 1:
+				version += rapid.Uint64Range(0, 1).Draw(t, "new version")
+				slot := shardmap.Slot(rapid.IntRange(0, 1).Draw(t, "slot"))
+				entry := state.CanceledDeadline{Slot: slot, Time: now + rapid.Uint64Range(1, 12).Draw(t, "TTL"), Version: version}
+				index = append(index, entry)
+				d.noteWrite(slot, entry.Time, version)
+			case 2:
+				if len(index) > 0 {
+					i := rapid.IntRange(0, len(index)-1).Draw(t, "canceled")
+					d.cancel(index[i])
+					index = slices.Delete(index, i, i+1)
+				}
+			}
+			for _, taken := range takeMany(&d, now, 2) {
+				index = slices.DeleteFunc(index, func(e state.CanceledDeadline) bool { return e.Slot == taken.slot && e.Time <= now })
+				for _, e := range index {
+					if e.Slot == taken.slot {
+						d.note(e.Slot, e.Time)
+					}
+				}
+			}
+			for _, e := range index {
+				if e.Time <= now || !d.has(e.Slot) {
+					t.Fatalf("%+v is forgotten at %d", e, now)
+				}
+			}
 		}
 	})
 }

@@ -45,7 +45,7 @@ func (s *testShard) storeTrimmed(members int) (report func()) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return func() { s.Applied(nil, []state.Garbage{{Key: trimmedKey}}) }
+	return func() { s.Applied(nil, nil, []state.Garbage{{Key: trimmedKey}}) }
 }
 
 func TestAPurgeWithLittleToGainTakesOneStepPerInterval(t *testing.T) {

@@ -70,11 +70,14 @@ func New(env Env) *Replica {
 
 // Applied notes what a batch has written. Call it only after the commit: a job forgets what it does
 // not find in the database.
-func (r *Replica) Applied(entries []changes.Entry, garbage []state.Garbage) {
+func (r *Replica) Applied(entries []changes.Entry, canceled []state.CanceledDeadline, garbage []state.Garbage) {
+	for _, c := range canceled {
+		r.deadlines.cancel(c)
+	}
 	for _, entry := range entries {
 		for i := range entry.Changes {
 			if c := &entry.Changes[i]; c.Expires != 0 {
-				r.deadlines.note(state.SlotFor(r.env.ID, c.Key), c.Expires)
+				r.deadlines.noteWrite(state.SlotFor(r.env.ID, c.Key), c.Expires, c.Version)
 			}
 		}
 	}

@@ -79,7 +79,7 @@ func (s *testShard) store(name string) (report func()) {
 		s.t.Error(err)
 	}
 	return func() {
-		s.Applied([]changes.Entry{{Changes: []state.Change{{Key: key, Expires: 1}}}}, []state.Garbage{{Key: key, Due: 1}})
+		s.Applied([]changes.Entry{{Changes: []state.Change{{Key: key, Expires: 1}}}}, nil, []state.Garbage{{Key: key, Due: 1}})
 	}
 }
 

@@ -53,6 +53,32 @@ func TestDueKeysAreSwept(t *testing.T) {
 	})
 }
 
+func TestAReplacedClaimCausesNoReadOfTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := storetest.NewCluster(t, 1)
+		defer c.Stop()
+		c.Create(storetest.Record(2, storetest.WholeRing, 1))
+		g := c.Leader(2)
+		time.Sleep(time.Second) // the leader has read its index
+		entry := storetest.PutTTL("{a}entry", 10*time.Second)
+		entry.Condition = state.IfPresent
+		for _, op := range []state.Op{storetest.PutTTL("{a}other", 5*time.Second), storetest.PutTTL("{a}entry", 2*time.Second), entry} {
+			storetest.MustDo(t, g, op, state.Applied)
+		}
+		before := g.Engine().State().PointsPassed()
+		time.Sleep(4 * time.Second)
+		if passed := g.Engine().State().PointsPassed() - before; passed != 0 {
+			t.Errorf("the leader has read %d records of the index before any was due", passed)
+		}
+		for _, want := range []int{1, 0} {
+			time.Sleep(4 * time.Second)
+			if n := storetest.CountDeadlines(t, g); n != want {
+				t.Errorf("%d entries in the index, want %d", n, want)
+			}
+		}
+	})
+}
+
 // Many keys that are due at once are gone within the second, too.
 func TestManyDueKeysAreSweptInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
