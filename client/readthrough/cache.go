@@ -159,7 +159,8 @@ func (c *CacheOf[K, V]) lookUpValues(ctx context.Context, lookups []*lookup) []V
 	var bad []int
 	var again []*lookup
 	for i, l := range lookups {
-		if values[i] = c.decode(l); errors.Is(l.err, ErrBadEntry) && l.version != 0 {
+		values[i] = c.decode(l)
+		if errors.Is(l.err, ErrBadEntry) && l.version != 0 {
 			bad, again = append(bad, i), append(again, l)
 		}
 	}

@@ -228,7 +228,9 @@ func TestRT11_OverlappingChangesKeepEachOthersMarks(t *testing.T) {
 				if sameProcess {
 					second = p
 				}
-				endFirst, endSecond, endThird := p.beginChange(w.Context()), second.beginChange(w.Context()), p.beginChange(w.Context())
+				endFirst := p.beginChange(w.Context())
+				endSecond := second.beginChange(w.Context())
+				endThird := p.beginChange(w.Context())
 				w.must(endFirst(nil))
 				p.want("old", loadTime)
 				w.value.Store("new")

@@ -190,7 +190,8 @@ func (m *mark) update(ctx context.Context, writes ...client.Op) (written bool, e
 			otherwise = writes
 		}
 		swapped, err := m.swap(ctx, next, writes, otherwise)
-		if written = written || err == nil; swapped || err != nil {
+		written = written || err == nil
+		if swapped || err != nil {
 			return written, err
 		}
 		// Many processes that kept retrying at once would take a quadratic number of attempts. After a pause,

@@ -22,11 +22,11 @@ func (e *loadError) Unwrap() error { return e.cause }
 
 // reply is what a call of Load or LoadMany has returned, in one form.
 type reply[V any] struct {
-	values    map[string]V
-	keyErrors KeyErrors // nil unless it names a key of the call
-	err       error     // of the keys in neither map, which are absent if it is nil
-	late      bool      // the loader's context had ended
-	unasked   []string  // the keys in the reply that the call does not have
+	values      map[string]V
+	keyErrors   KeyErrors // nil unless it names a key of the call
+	err         error     // of the keys in neither map, which are absent if it is nil
+	late        bool      // the loader's context had ended
+	unrequested []string  // the keys in the reply that the call does not have
 }
 
 // callLoader returns a result for each key of a call.
@@ -88,13 +88,13 @@ func (c *CacheOf[K, V]) ask(ctx context.Context, batch []*flight, texts []string
 		text := c.cfg.KeyText(key)
 		r.values[text] = value
 		if !asked[text] {
-			r.unasked = append(r.unasked, text)
+			r.unrequested = append(r.unrequested, text)
 		}
 	}
 	failed, _ := err.(KeyErrorsOf[K])
 	for key := range failed {
 		if text := c.cfg.KeyText(key); !asked[text] {
-			r.unasked = append(r.unasked, text)
+			r.unrequested = append(r.unrequested, text)
 		}
 	}
 	return r
@@ -154,12 +154,12 @@ func (c *CacheOf[K, V]) classify(this *call, r reply[V], f *flight) result {
 func (c *CacheOf[K, V]) checkSpelling(this *call, r reply[V], key string, absence result) result {
 	isTwin := func(other string) bool { return other != key && strings.EqualFold(other, key) }
 	switch {
-	case len(r.unasked) == 0 && !slices.ContainsFunc(this.keys, isTwin):
+	case len(r.unrequested) == 0 && !slices.ContainsFunc(this.keys, isTwin):
 		return absence
 	case len(this.keys) > 1:
 		return result{err: errUndecided}
-	case len(r.unasked) == 1: // It cannot be stored, because the invalidations of the row would miss it.
-		return result{err: fmt.Errorf("%w: it has returned %q", ErrOtherKey, r.unasked[0])}
+	case len(r.unrequested) == 1: // It cannot be stored, because the invalidations of the row would miss it.
+		return result{err: fmt.Errorf("%w: it has returned %q", ErrOtherKey, r.unrequested[0])}
 	}
 	c.warn("a missing key is not cached", key, ErrOtherKey)
 	return notFound(0)

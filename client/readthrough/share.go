@@ -82,7 +82,8 @@ func (c *CacheOf[K, V]) join(ctx context.Context, lookups []*lookup, s sharing) 
 	var started, repeated []*flight
 	for _, l := range lookups {
 		j, absent := joinedFlight{lookup: l}, s.justRead && l.isAbsent()
-		if l.entry, l.err = (entry{}), cmp.Or(ctx.Err(), outer.checkCycle(c.flights, l.key)); l.err != nil {
+		l.entry = entry{}
+		if l.err = cmp.Or(ctx.Err(), outer.checkCycle(c.flights, l.key)); l.err != nil {
 			continue
 		}
 		if l.err = c.failures.paused(l.key, s.asked); l.err != nil {

@@ -135,6 +135,7 @@ const (
 var hidden = map[string][]string{
 	"client":             {raft, pebble, memberlist, prometheus, otel},
 	"client/kvotel":      {raft, pebble, memberlist, prometheus},
+	"client/examples":    {raft, pebble, memberlist, prometheus},
 	"client/readthrough": {raft, pebble, memberlist, prometheus, otel + "/otel/sdk", otel + "/otel/metric"},
 	"api":                {raft, pebble, memberlist},
 	"shardmap":           {raft, pebble, memberlist, "google.golang.org/grpc", "google.golang.org/protobuf"},
