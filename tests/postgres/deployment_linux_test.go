@@ -3,7 +3,9 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -202,7 +204,7 @@ func (d *deployment) failLoads() {
 }
 
 func (d *deployment) leaveMarkInDoubt() {
-	const failed, late = "failed", "late"
+	const failed = "failed"
 	if d.current.write(d.t.Context(), failed, "then=fail") == nil {
 		d.t.Fatal("the error of the function was not returned")
 	}
@@ -213,21 +215,26 @@ func (d *deployment) leaveMarkInDoubt() {
 	}
 
 	// Neither an invalidation nor a load of the old program may end the doubt about a dead writer's commit.
-	harness.Check(d.t, d.old.write(d.t.Context(), late, ""))
+	// Each reader has its own row, because the load of another type would replace a stale entry.
+	readers := map[string]*service{"late-current": d.current, "late-changed": d.changed}
+	late := slices.Collect(maps.Keys(readers))
 	doomed := d.startCurrent("doomed")
-	release := d.db.hold(`SELECT pg_advisory_xact_lock(hashtext($1))`, late)
-	await := doomed.beginWrites([]string{late}, func(int) string { return "then=wait" })
+	release := d.db.hold(`SELECT pg_advisory_xact_lock(hashtext(unnest($1::text[])))`, late)
+	await := doomed.beginWrites(late, func(int) string { return "then=wait" })
 	doomed.kill()
 	await()
 	release()
-	harness.Check(d.t, d.old.write(d.t.Context(), late, ""))
-	d.want(late, 3, d.all...)
-	d.old.awaitCached(late)
-	d.current.awaitCached(late)
-	d.changed.awaitCached(late)
-	d.db.run(`UPDATE products SET revision = 4 WHERE id = $1`, late) // This stands for the late commit.
+	for id, reader := range readers {
+		harness.Check(d.t, d.old.write(d.t.Context(), id, ""))
+		d.want(id, 2, d.all...)
+		d.old.awaitCached(id)
+		reader.awaitCached(id)
+		d.db.run(`UPDATE products SET revision = 3 WHERE id = $1`, id) // This stands for the late commit.
+	}
 	harness.Pause(d.t.Context(), inDoubtTTL)
-	d.want(late, 4, d.current, d.changed)
+	for id, reader := range readers {
+		d.want(id, 3, reader)
+	}
 }
 
 // readHotKey counts the loads of a key that two programs keep reading.

@@ -23,7 +23,8 @@ func TestRT10_RT11_NoRowStaysStaleWhenCallersHangUpAndWritersDie(t *testing.T) {
 	t.Run("Change", func(t *testing.T) {
 		t.Parallel()
 		s := servers.newSite(t)
-		readers := []*service{s.startCurrent("memory", "-memory"), s.startCurrent("batches", "-batches", "-changed-type")}
+		// All use one type, because the load of another would replace a stale entry.
+		readers := []*service{s.startCurrent("memory", "-memory"), s.startCurrent("batches", "-batches")}
 		stale := s.writeThroughFaults(2000, readers, s.startCurrent)
 		wantNone(t, "rows are stale", stale)
 		wantNone(t, "reads have missed a finished change", s.ledger.staleReads(s.ledger.promises))
