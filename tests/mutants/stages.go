@@ -100,6 +100,7 @@ var stages = []Stage{
 	{Name: "client", Package: "./client", Args: rapid, Limit: 3 * time.Minute},
 	{Name: "readcache", Package: "./client/internal/readcache", Args: rapid, Limit: time.Minute},
 	{Name: "read-through", Package: "./client/readthrough", Args: []string{"-test.skip=WithEachOption"}, Limit: time.Minute},
+	{Name: "origin", Package: "./tests/workload", Args: []string{"-run=WritersFailAtEveryStep", "-origin.n=30"}, Limit: 5 * time.Minute},
 	{Name: "read-through-sim", Package: "./tests/sim", Args: []string{"-sim.kind=read-through", "-sim.n=3"}, Limit: 5 * time.Minute},
 	{Name: "lease-table", Package: "./raftstore/lease", Args: rapid, Limit: time.Minute},
 	{Name: "lease-store", Package: "./tests/gate/groups", Args: []string{"-run=^TestCL"}, Limit: time.Minute},

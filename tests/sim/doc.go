@@ -33,6 +33,9 @@
 // A plan with leases (leases.go) runs the cache workload, whose clients are paused, cut off in one
 // direction and delayed, while the monotonic clocks of clients and nodes run at wrong rates.
 //
+// A read-through plan (readthrough.go) has the same faults, an evicting quota and the workload Origin, whose
+// writers fail at every step. Six or more scenarios fail unless each mishap has struck at each step.
+//
 // Each random plan also has some features (features.go), such as changing settings, a delete job or a
 // job queue on the Redis port, because faults lie where features meet. Six consecutive seeds have all of
 // them, and -sim.features chooses them instead. The table coverage says what each must have exercised.

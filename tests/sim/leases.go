@@ -27,10 +27,12 @@ var (
 
 // newLeasePlan draws a plan for the cache workload, on four nodes so that replicas move. A second
 // workload checks a guarantee that depends on the rate of clocks.
-func newLeasePlan(seed uint64) Plan {
+func newLeasePlan(seed uint64) Plan { return drawLeasePlan(seed, factor+1) }
+
+func drawLeasePlan(seed uint64, nodes int) Plan {
 	rng := rand.New(rand.NewPCG(seed, 0x1ea5e))
 	p := Plan{
-		Seed: seed, Nodes: factor + 1, Shards: 2, Clients: 1, Sluggish: -1, Length: leasePlanLength,
+		Seed: seed, Nodes: nodes, Shards: 2, Clients: 1, Sluggish: -1, Length: leasePlanLength,
 		Loads: []string{workload.Cache, []string{"levels", "deadlines"}[rng.IntN(2)]}, SplitPause: 2 * splitPause,
 	}
 	if seed%4 == 1 {

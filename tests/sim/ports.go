@@ -33,7 +33,7 @@ func openPorts(c *config.Config) {
 // newWorkload makes one of the plan's loads.
 func (s *scenario) newWorkload(name string, workers int) (workload.Workload, error) {
 	if name == workload.ReadThrough {
-		return new(workload.Origin), nil
+		return s.newOrigin()
 	}
 	if name == workload.Directories {
 		return workload.NewDirectories(directoryWorkers), nil

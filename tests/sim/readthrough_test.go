@@ -6,26 +6,28 @@ import (
 	"github.com/ringfort/ringfort/tests/workload"
 )
 
-// No read through a cache returns what an earlier invalidation has removed, under the faults of
-// TestCacheLeases: nodes are killed, holders and nodes are paused or cut off, and shards are split.
-func TestRT3_ReadThroughUnderFaults(t *testing.T) {
+// allOriginCounts is the number of scenarios from which even the rare events must have happened.
+const allOriginCounts = 6
+
+// No read through a cache returns a value that was invalidated or replaced, is of another type, or has been
+// in doubt for too long. Writers are killed, paused and canceled at every step, a quota evicts, and a new
+// type is deployed, under the faults of TestCacheLeases.
+func TestRT3_RT10_RT11_RT12_ReadThroughUnderFaults(t *testing.T) {
 	total := newTotal()
 	runs := eachSeed(t, func(t *testing.T, seed uint64) {
-		plan := newLeasePlan(seed)
-		plan.Loads = []string{workload.ReadThrough}
-		total.add(runPlan(t, plan))
+		total.add(runPlan(t, newReadThroughPlan(seed)))
 	})
-	counts := map[string]int{"splits": total.Splits}
-	for _, what := range []string{
-		workload.OriginReads, workload.OriginHits, workload.OriginLoads, workload.OriginInvalidations, workload.OriginOvertaken, workload.OriginExpirations,
-		workload.OriginStale,
-	} {
-		counts[what] = total.Traffic[what]
+	summarize(t, "%d scenarios: %d splits, %v\nfaults %v", runs**repeat, total.Splits, total.Traffic, total.Faults)
+	if total.Splits == 0 {
+		t.Errorf("%d scenarios had no splits", runs)
 	}
-	summarize(t, "%d scenarios: %v\nfaults %v", runs**repeat, counts, total.Faults)
-	for what, n := range counts {
-		if n == 0 {
-			t.Errorf("%d scenarios had no %s", runs, what)
+	required := workload.OriginEssentials()
+	if runs >= allOriginCounts {
+		required = append(required, workload.OriginRarities()...)
+	}
+	for _, what := range required {
+		if total.Traffic[what] == 0 {
+			t.Errorf("%d scenarios never counted %q", runs, what)
 		}
 	}
 }

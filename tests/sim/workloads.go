@@ -148,7 +148,7 @@ func (l *loads) finish(well bool, p *Plan, quiet time.Duration, report *Report) 
 		for _, port := range run.Ports {
 			report.Ports[portLoad{port, one.name}] = workload.PortActivityOf(port, ops, quiet)
 		}
-		for _, j := range workload.Checkers(one.name, run) {
+		for _, j := range workload.CheckersOf(one.workload, one.name, run) {
 			errs = append(errs, j.Check(ops).Err())
 		}
 	}

@@ -23,7 +23,7 @@
 //   - controllers: controllers that count objects in a mirror, with and without Sync, under deposed
 //     leaders, crashes, splits and merges.
 //   - history: consumers of the change history that may never be compacted.
-//   - read-through: invalidations of a read-through cache while its origin changes.
+//   - read-through: a read-through cache whose writers fail at every step, beside evictions and deployments.
 //   - skew: the HTTP and Redis ports, with one wrong clock.
 //   - shared-commits: scripts that commit together across shards, as watches and restores see them.
 //   - sharedrestores: restores whose processes are killed or paused, with clients, power cuts, splits and

@@ -50,7 +50,7 @@ var kinds = []Kind{
 	{Name: "ranges", Tests: "TestVR1_RangedVerificationFindsAPlantedDifference", Gate: 1, Full: 12, Round: 4, Share: 1},
 	{Name: "ranks", Tests: "TestCO7_RanksThroughAnUpgrade", Gate: 1, Full: 1, Round: 4, Share: 1},
 	{Name: "readers", Tests: "TestRG7_RG8_RG9_ReadersSeeOneStateThroughStalls", Gate: 1, Full: 6, Round: 6, Share: 2},
-	{Name: "read-through", Tests: "TestRT3_ReadThroughUnderFaults", Gate: 1, Full: 6, Round: 10, Share: 1},
+	{Name: "read-through", Tests: "TestRT3_RT10_RT11_RT12_ReadThroughUnderFaults", Gate: 1, Full: 6, Round: 10, Share: 1},
 	{Name: "reshards", Tests: "TestPM11_ReshardsUnderFaults", Gate: 1, Cheap: 3, Full: 3, Round: 3, Share: 1},
 	{Name: "rollbacks", Tests: "TestDiskRollbacks", Gate: 1, Full: 25, Round: 10, Share: 1},
 	{Name: "skew", Tests: "TestClockSkew", Gate: 1, Full: 2, Round: 6, Share: 1},

@@ -103,6 +103,12 @@ func askAny(ctx context.Context, c *local.Cluster, rng *rand.Rand) (*adminv1.Clu
 
 func ask(ctx context.Context, c *local.Cluster, address string, timeout time.Duration, question func(context.Context, adminv1.AdminClient) error,
 ) error {
+	return withConn(ctx, c, address, timeout, func(ctx context.Context, conn *grpc.ClientConn) error {
+		return question(ctx, adminv1.NewAdminClient(conn))
+	})
+}
+
+func withConn(ctx context.Context, c *local.Cluster, address string, timeout time.Duration, use func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	security, err := c.Credentials()
@@ -114,7 +120,7 @@ func ask(ctx context.Context, c *local.Cluster, address string, timeout time.Dur
 		return err
 	}
 	defer conn.Close()
-	return question(ctx, adminv1.NewAdminClient(conn))
+	return use(ctx, conn)
 }
 
 // transfers hands the leaderships of about half of all shards to whom their leaders

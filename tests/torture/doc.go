@@ -22,7 +22,9 @@
 // thin to prove anything. Only a clean run is a success.
 //
 // With Options.Leases, some clients hold cache leases. They live in this process, so package
-// tests/fault/host pauses them, cuts them off and changes the rate of their clocks.
+// tests/fault/host pauses them, cuts them off and changes the rate of their clocks. The workload
+// read-through needs these clients, and the run sets an evicting quota for it. Its writers live in this
+// process too: a killed one has its client closed, and a paused one its calls and connections held.
 //
 // With Options.Via, registers and counters also go through the HTTP and Redis ports.
 //

@@ -39,6 +39,17 @@ func TestRealProcessesServeNoStaleHits(t *testing.T) {
 	}
 }
 
+func TestReadThroughRequiresLeases(t *testing.T) {
+	o := Options{Nodes: 3, Duration: time.Minute, Dir: "run", Workloads: []string{workload.ReadThrough}}
+	if err := o.Validate(); err == nil || !strings.HasSuffix(err.Error(), "requires --leases") {
+		t.Errorf("without --leases: %v", err)
+	}
+	o.Leases = true
+	if err := o.Validate(); err != nil {
+		t.Errorf("with --leases: %v", err)
+	}
+}
+
 func TestWhatRequiresLeases(t *testing.T) {
 	for flag, o := range map[string]Options{
 		"--min-hits":  {MinHits: 1},

@@ -116,9 +116,9 @@ func (o *Options) Validate() error {
 		refuse(k.OfClient() && !o.Leases, "--faults: %q requires --leases", k)
 	}
 	for _, name := range o.Workloads {
-		if name == workload.Cache {
+		if name == workload.Cache || name == workload.ReadThrough {
 			refuse(!o.Leases, "--workloads: %q requires --leases", name)
-		} else if known := append(workload.Names(), workload.Queues); !slices.Contains(known, name) {
+		} else if known := append(workload.Names(), workload.Queues, workload.Cache, workload.ReadThrough); !slices.Contains(known, name) {
 			wrong = append(wrong, fmt.Errorf("--workloads: unknown workload %q; choose from: %s", name, strings.Join(known, ", ")))
 		}
 	}

@@ -62,7 +62,10 @@ func (o *Options) viaProblems() (wrong []error) {
 }
 
 // newWorkload makes a workload, which goes through the ports of Via if it can.
-func (r *run) newWorkload(name string) (workload.Workload, error) {
+func (r *run) newWorkload(ctx context.Context, name string) (workload.Workload, error) {
+	if name == workload.ReadThrough {
+		return r.newOrigin(ctx)
+	}
 	ports, flag := r.ports(), "--via"
 	if name == workload.Queues {
 		ports, flag = []workload.Port{workload.Redis}, "--workloads"

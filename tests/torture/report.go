@@ -59,6 +59,8 @@ type Report struct {
 	Workloads        []WorkloadLine `json:"workloads"`
 	// Leases is nil unless the run had Options.Leases.
 	Leases *workload.CacheActivity `json:"leases,omitempty"`
+	// ReadThrough is what the workload of that name has counted, if it ran.
+	ReadThrough map[string]int `json:"read_through,omitempty"`
 	// Ports is empty unless Options.Via names another port than gRPC.
 	Ports []workload.PortActivity `json:"ports,omitempty"`
 	// Transactions is how many were acknowledged that wrote and had keys in several of the initial shards.
@@ -119,6 +121,7 @@ func (r *run) report() *Report {
 	}
 	r.check(rep)
 	r.countHits(rep)
+	r.countOrigin(rep)
 	r.countPorts(rep)
 	r.countTransactions(rep)
 	rep.Trouble = append(rep.Trouble, rep.quiet(len(r.Faults) > 0)...)
@@ -172,8 +175,8 @@ func (r *run) check(rep *Report) {
 	var mu sync.Mutex
 	var all errgroup.Group
 	all.SetLimit(2)
-	for _, line := range rep.Workloads {
-		for _, c := range workload.Checkers(line.Name, r.checked) {
+	for i, line := range rep.Workloads {
+		for _, c := range workload.CheckersOf(r.loads[i].workload, line.Name, r.checked) {
 			all.Go(func() error {
 				v := c.Check(rep.histories[line.Name])
 				mu.Lock()

@@ -153,7 +153,7 @@ func (r *run) up(ctx context.Context) (err error) {
 	r.injector.move = func(ctx context.Context, rng *rand.Rand) bool { return moveReplica(ctx, r.cluster, rng) }
 	r.injector.split = func(ctx context.Context, rng *rand.Rand) bool { return splitShard(ctx, r.cluster, rng, r.view.cuts) }
 	r.injector.merge = func(ctx context.Context, rng *rand.Rand) bool { return mergeShards(ctx, r.cluster, rng) }
-	return r.makeLoads()
+	return r.makeLoads(ctx)
 }
 
 func (r *run) open(ctx context.Context, endpoints []string, more ...client.Option) (*client.Client, error) {
@@ -171,12 +171,12 @@ const timeout = 1500 * time.Millisecond
 
 var think = workload.Span{Least: 0, Most: 12 * time.Millisecond}
 
-func (r *run) makeLoads() error {
+func (r *run) makeLoads(ctx context.Context) error {
 	if r.throughPorts() {
 		r.checked.Ports = r.ports()
 	}
 	for i, name := range r.Workloads {
-		w, err := r.newWorkload(name)
+		w, err := r.newWorkload(ctx, name)
 		if err != nil {
 			return err
 		}

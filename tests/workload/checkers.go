@@ -51,6 +51,15 @@ func Checkers(workload string, r Run) []Checker {
 	return all
 }
 
+// CheckersOf is Checkers with the workload's own, if it checks as it works.
+func CheckersOf(w Workload, name string, r Run) []Checker {
+	all := Checkers(name, r)
+	if o, is := w.(*Origin); is {
+		all = append(all, o.Checker())
+	}
+	return all
+}
+
 func checkers(workload string, r Run) []Checker {
 	if len(r.Ports) > 0 && slices.Contains(PortNames(), workload) {
 		return portCheckers(workload, r.Ports)

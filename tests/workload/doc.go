@@ -41,6 +41,20 @@
 // with plain reads and writes, on a few keys with and without a hash tag. All operations on a directory
 // must have one order that agrees with real time.
 //
+// # The read-through cache
+//
+// In the workload [Origin], the holders read a database through package readthrough, with two types that a
+// rolling deployment swaps, and under a quota that evicts. Each writer is a process of its own. It is killed,
+// paused for longer than its marks live, canceled or panics at one step of its write, and the database may
+// apply its commit seconds later. Half of the writers have a rival on the same key.
+//
+// A read must show every version whose Change or invalidation was confirmed before it began (RT3, RT10),
+// and every commit of a Change that is more than InDoubtTTL old (RT11). A key with that TTL in the row's
+// slot measures this in shard time. If all clocks are right, real time counts too. Most rows have a TTL of
+// a day and no later write, so that nothing hides a stale value. Neither type can decode the other (RT12).
+//
+// # Long runs
+//
 // Mix has plain operations on single keys, for long runs that look for lost writes. Start runs it, or
 // any other workload, in the background of a test.
 //

@@ -67,6 +67,7 @@ func allStages(seed uint64, duration time.Duration, tests []test) []stage {
 		seeded("damage", 1, "damage N=20", 1),
 		seeded("torture", 2, "fault DURATION=30s NODES=3 REPORT=bin/torture.html", 1),
 		seeded("torture-queues", 1, "fault DURATION=30s NODES=3 WORKLOADS=queues REPORT=bin/queues.html", 1),
+		seeded("torture-cache", 1, "leases DURATION=30s HITS=3000 ARGS=--workloads=read-through REPORT=bin/cache.html", 1),
 		drawn("race", 3, func(r *rand.Rand) string { return raceTarget(r, tests) }),
 		drawn("mutants", 2, func(r *rand.Rand) string {
 			all := mutants.All()

@@ -71,6 +71,11 @@ assume. A client pause stops the client's callers and connections, but not its p
 ` + wrap("The default faults are then: ", torture.LeaseFaultNames()) + `.
 ` + wrap("The default workloads are then: ", torture.LeaseWorkloadNames()) + `.
 
+The workload read-through requires --leases, and runs only if --workloads names it. It reads a
+simulated database through the Go read-through cache, while writers are killed, paused and canceled
+at every step, a quota evicts entries, and a new value type is deployed. No read may return a value
+that a finished change has replaced, or stay stale for longer than the cache allows.
+
 The report is a single HTML page. It plots the faults against throughput and latency, and shows how
 long each shard was unavailable and what each fault did. For a violation, it shows the operations
 involved and the command that repeats the run. The seed determines the faults and the load but not
@@ -89,7 +94,8 @@ completed or was inconclusive.`,
   kvctl torture --duration 5m --faults 'slow node,disk slow' --at-once 1
   kvctl torture --workloads cross-bank,cross-lists,cross-counters
   kvctl torture --via grpc,http,redis,redis-cluster
-  kvctl torture --leases --duration 5m --min-hits 1000000`,
+  kvctl torture --leases --duration 5m --min-hits 1000000
+  kvctl torture --leases --workloads read-through`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runTorture(cmd.Context(), env, f) },
 	}
 	flags := cmd.Flags()
@@ -363,6 +369,9 @@ func printTorture(out *output.Printer, r *torture.Report, page, dir string) erro
 	row("judged", "%s operations and messages (%s/s), by %d checkers", humanize.Comma(int64(r.Checked)), humanize.Comma(int64(r.CheckedPerSecond)), r.Checkers)
 	if l := r.Leases; l != nil {
 		row("lease hits", "%s (%s of absent keys), %s revocations", humanize.Comma(int64(l.Hits)), humanize.Comma(int64(l.AbsentHits)), humanize.Comma(int64(l.Revocations)))
+	}
+	if summary := r.ReadThroughSummary(); summary != "" {
+		row("read-through", "%s", summary)
 	}
 	if r.Transactions > 0 {
 		row("transactions", "%s acknowledged across shards", humanize.Comma(int64(r.Transactions)))
