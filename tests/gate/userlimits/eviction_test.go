@@ -165,6 +165,35 @@ func TestQU9_TenTimesAnEvictingQuotaStayWithinATenthAboveIt(t *testing.T) {
 	}
 }
 
+func TestAFullReadThroughCacheKeepsStoringLoadsAndMarks(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 3, Latency: time.Millisecond}, func(t *testing.T, c *cluster) {
+		kv, ctx := c.client("app"), t.Context()
+		const limit = 8 * cacheLimit
+		c.must(c.SetEvictingQuota(ctx, 0, "a/", limit))
+		cache, err := readthrough.New(kv, readthrough.Config[string]{
+			Prefix: "a/", TTL: time.Hour,
+			Load: func(context.Context, string) (string, error) { return strings.Repeat(entryText, 8), nil },
+		})
+		c.must(err)
+		defer cache.Close()
+		inParallel(overflow, func(i int) {
+			key := fmt.Sprint(i)
+			_, first := cache.Get(ctx, key)
+			_, second := cache.Get(ctx, key)
+			var changed error
+			if i%20 == 0 {
+				changed = cache.Change(ctx, []string{key}, func(context.Context) error { return nil })
+			}
+			if err := errors.Join(first, second, changed); err != nil {
+				t.Error(err)
+			}
+		})
+		if stats, used := cache.Stats(), c.used(kv, "a/"); stats.Loads != overflow || used > limit*11/10 {
+			t.Errorf("%d bytes are used after %+v", used, stats)
+		}
+	})
+}
+
 func TestEvictionBeginsNearTheLimitWithTheKeysThatExpireSoonest(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Shards: 4}, func(t *testing.T, c *cluster) {
 		kv := c.client("app")
@@ -214,20 +243,25 @@ func TestQU8_LocksClaimsMarksAndKeysWithoutATTLAreNeverEvicted(t *testing.T) {
 		c.put(kv, "entry", forAnHour)
 		flag := lockqueue.Prefix("lock") + "waiting"
 		c.put(kv, flag, forAnHour)
-		for key, value := range map[string]string{"mark": "changing:1", "notice": "nothing:changing:1"} {
-			_, err := kv.Put(ctx, key, []byte(value), forAnHour)
-			c.must(err)
-		}
+		loading.Go(func() {
+			_ = cache.Change(ctx, []string{"changed"}, func(context.Context) error {
+				<-loaded
+				return nil
+			})
+		})
 		redis := c.redisReplies()
 		redis("RPUSH list 1", "RPUSH expiring"+strings.Repeat(" element", 2000), "EXPIRE expiring 3600", "SELECT 3", "SET entry v EX 60", "SELECT 0")
 		synctest.Wait()
 
 		c.must(c.SetEvictingQuota(ctx, 0, "", 10))
 		time.Sleep(time.Second) // the claim lasts longer than this without a renewal
-		for _, key := range []string{"lock", "ephemeral", "cache/claimed", "permanent", "rewritten", flag, "mark", "notice"} {
+		for _, key := range []string{"lock", "ephemeral", "cache/claimed", "cache/changed", "permanent", "rewritten", flag} {
 			if !c.exists(kv, key) {
 				t.Errorf("%s was evicted", key)
 			}
+		}
+		if marks, err := kv.Count(ctx, client.Prefix("cache/.change/")); marks != 1 {
+			t.Errorf("%d marks are left: %v", marks, err)
 		}
 		r := redis("EXISTS list", "EXISTS entry expiring", "INFO", "SELECT 3", "EXISTS entry", "INFO memory")
 		if r[0].Int != 1 || r[1].Int != 0 || r[4].Int != 1 {

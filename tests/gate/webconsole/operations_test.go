@@ -44,6 +44,16 @@ func TestQuotasAreShownOnlyToWhoMayGrant(t *testing.T) {
 	})
 }
 
+func TestAnEvictingQuotaIsShownWithoutAWarning(t *testing.T) {
+	withSecureCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
+		must(t, c.SetEvictingQuota(t.Context(), 0, "cache/", 100))
+		time.Sleep(10 * time.Second)
+		root := c.withCertificate(nodetest.Root, 0)
+		root.open("/ui/quotas").wantText("#quotas", "cache/", "evicts", "0 evicted")
+		root.open("/ui/").wantText("#eviction", "0 keys evicted under 1 quota")
+	})
+}
+
 func TestNamespacesAreShownToViewers(t *testing.T) {
 	withSecureCluster(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c cluster) {
 		viewer := c.withToken("viewer", 0)
