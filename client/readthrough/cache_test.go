@@ -268,7 +268,7 @@ func TestForeignDataIsNeitherServedNorOverwritten(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.LoadIfUnavailable = true
 		p := w.start()
-		for _, stored := range []string{"", `"text"`, "nothing:entry:1:0:0:0:9:short"} {
+		for _, stored := range []string{"", `"text"`, "nothing: entry:1:0:0:0:9:short"} {
 			if _, err := p.client.Put(w.Context(), prefix+"k", []byte(stored)); err != nil {
 				w.Fatal(err)
 			}

@@ -28,11 +28,13 @@ const (
 
 // These begin the stored values, whose format the processes of different releases share. Release 0.9.0
 // takes whatever begins with "nothing:" for a missing key, so it never reads a shape that it does not know.
+// It takes the text up to the first space for the ID of a load, and reports a missing row if it meets an ID
+// twice. Answers and notices therefore leave that text empty.
 const (
-	answersStart  = "nothing:entry:"    // followed by one or two answers; see appendAnswer
-	changingStart = "nothing:changing:" // followed by the ID of a change, or by nothing
-	claimStart    = "loading:"          // followed by claimData
-	nothingStart  = "nothing:"          // likewise
+	answersStart  = "nothing: entry:"    // followed by one or two answers; see appendAnswer
+	changingStart = "nothing: changing:" // followed by the ID of a change, or by nothing
+	claimStart    = "loading:"           // followed by claimData
+	nothingStart  = "nothing:"           // likewise
 )
 
 // otherStarts is searched in order. The mismatches are the answers of release 0.9.0, which have no shape.

@@ -250,7 +250,7 @@ func TestEntriesStayCompatibleWithTheLastRelease(t *testing.T) {
 			w.start().want("v", loadTime)
 			got = append(got, p.stored())
 		}
-		start := fmt.Sprint("nothing:entry:", codec.New[string](nil, nil, "").Shape())
+		start := fmt.Sprint("nothing: entry:", codec.New[string](nil, nil, "").Shape())
 		if want := []string{"nothing:" + id, start + `:0:0:0:4:"v"`, start + `:0:1000000:0000000000000000:4:"v"`}; !slices.Equal(got, want) {
 			w.Errorf("got %q, want %q", got, want)
 		}

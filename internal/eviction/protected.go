@@ -14,7 +14,7 @@ var holderSuffix = regexp.MustCompile(` [0-9a-f]{16}\.[0-9]+\.[0-9]+$`)
 const maxHolderSuffix = 64
 
 // cachePrefixes begin the claims, the marks and the notices of a change in package client/readthrough.
-var cachePrefixes = [...]string{"loading:", "changing:", "nothing:changing:"}
+var cachePrefixes = [...]string{"loading:", "changing:", "nothing: changing:"}
 
 // Protected reports whether a key with a TTL must stay until it expires, because programs coordinate
 // through it. It goes by the formats of the Go client, so it also protects the programs of earlier releases.
