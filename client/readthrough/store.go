@@ -98,7 +98,10 @@ func (c *CacheOf[K, V]) storeResult(ctx context.Context, f *flight, r result) (c
 	}
 	// The claim's version is a shard time before the load, so no delay of this process can extend the TTL.
 	expires := time.UnixMicro(int64(f.claim.version)).Add(min(r.ttl, c.cfg.InDoubtTTL))
-	r.shape, r.other = c.codec.Shape(), nil
+	if r.other != nil && r.other.expires.Before(expires) { // Its bound must not depend on a reader's clock.
+		expires = r.other.expires
+	}
+	r.shape = c.codec.Shape()
 	return c.storeUnchecked(ctx, f, client.OpPut(key, r.bytes(), expiringAt(expires)))
 }
 

@@ -96,6 +96,25 @@ func TestRT12_AValueThatAnotherVersionHasKeptExpiresInTime(t *testing.T) {
 	}
 }
 
+func TestRT11_TwoVersionsShareAKeyInDoubtAndItsBound(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.cfg.StaleIfError = time.Hour
+		older := w.start()
+		w.cfg.Version = "2"
+		newer := w.start()
+		_ = older.beginChange(w.Context())(errOrigin)
+		for range 9 {
+			older.want("old", loadTime)
+			time.Sleep(time.Second)
+			newer.want("old", loadTime)
+		}
+		w.wantLoads(2)
+		w.value.Store("fail")
+		time.Sleep(time.Second)
+		older.want(errOrigin, loadTime)
+	})
+}
+
 func TestRT12_EntriesWithoutAShapeAreMisses(t *testing.T) {
 	for _, stored := range []string{`value:"other"`, "notfound:", `nothing:retained:1000:0000000000000000:"other"`} {
 		inWorld(t, func(w *world) {
