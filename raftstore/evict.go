@@ -16,9 +16,9 @@ import (
 const (
 	// evictBatch is how many deletes a nearly full disk still admits in one write.
 	evictBatch = 512
-	// obstacleTimeout bounds the wait for holds, and that for cache leases. Other keys can go instead.
-	obstacleTimeout = 100 * time.Millisecond
-	evictTimeout    = time.Second
+	// leaseTimeout bounds the wait for cache leases. Other keys can go instead.
+	leaseTimeout = 100 * time.Millisecond
+	evictTimeout = time.Second
 )
 
 type evicter struct{ group *group.Group }
@@ -27,7 +27,7 @@ type evicter struct{ group *group.Group }
 func (e evicter) remove(ctx context.Context, deletes []state.Op) (removed []bool) {
 	removed = make([]bool, len(deletes))
 	var write holds.Write
-	e.group.Locks().Holds().Await(&write, deletes, obstacleTimeout)
+	e.group.Locks().Holds().Await(&write, deletes, holds.MaxHold)
 	defer e.group.Locks().Holds().Leave(&write)
 
 	var free []int
@@ -41,7 +41,7 @@ func (e evicter) remove(ctx context.Context, deletes []state.Op) (removed []bool
 	if len(leased) == 0 || leases == nil {
 		return removed
 	}
-	limited, cancel := context.WithTimeout(ctx, obstacleTimeout)
+	limited, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()
 	for _, i := range leased {
 		if leases.Wait(limited, &deletes[i]) != nil {

@@ -161,9 +161,9 @@ func (c *Charge) TryTake() bool {
 	return true
 }
 
-// Take waits for the credit, for at most MaxWait and half of the time that is left until the deadline.
-func (c *Charge) Take(ctx context.Context, deadline time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, min(MaxWait, time.Until(deadline)/2))
+// Take waits for the credit, for at most MaxWait and the given limit.
+func (c *Charge) Take(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, min(MaxWait, limit))
 	defer cancel()
 	for !c.TryTake() {
 		own := c.book.credits[c.taken]

@@ -141,13 +141,6 @@ func (s *Server) write(t *shardBatch, writes []int32, in requestBatch) {
 
 // start proposes or coordinates the batch. t is the transaction of its first operation, if any.
 func (b *writeBatch) start(t *kvv1.Txn) {
-	if b.refusals == nil && b.parkForCredit(t) {
-		return
-	}
-	b.startWithCredit(t)
-}
-
-func (b *writeBatch) startWithCredit(t *kvv1.Txn) {
 	if b.coordinated {
 		b.server.coordinate(b, t)
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
 )
 
-// This file makes the writes under an evicting quota wait while the node makes room for them (QU9).
+// This file charges the writes under an evicting quota, so that they wait while the node makes room (QU9).
 
 // Credits returns how much the node may add under the evicting quotas. The caller renews them.
 func (s *Server) Credits() *eviction.Credits { return s.credits }
@@ -68,26 +68,4 @@ func (s *Server) withinCredit(n int, at func(int) *kvv1.Operation) int {
 		}
 	}
 	return n
-}
-
-// parkForCredit charges the batch. It returns true if that takes a wait, after which it starts the batch itself.
-func (b *writeBatch) parkForCredit(t *kvv1.Txn) bool {
-	s := b.server
-	b.credit = chargeFor(s.credits, b.group, b.write.Ops)
-	if b.credit.TryTake() {
-		return false
-	}
-	b.lacksCredit = true
-	if err := s.enterParked(b); err != nil {
-		b.done(nil, 0, err)
-		return true
-	}
-	go func() {
-		defer s.leaveParked()
-		b.credit.Take(s.life, b.write.Deadline)
-		s.unpark(b)
-		b.lacksCredit = false
-		b.startWithCredit(t)
-	}()
-	return true
 }

@@ -4,12 +4,13 @@ import (
 	"time"
 
 	kvv1 "github.com/ringfort/ringfort/api/kv/v1"
+	"github.com/ringfort/ringfort/internal/eviction"
 	"github.com/ringfort/ringfort/raftstore/state"
 	"github.com/ringfort/ringfort/raftstore/state/kvop"
 	"github.com/ringfort/ringfort/raftstore/txn/holds"
 )
 
-// This file makes new writes wait for the holds on their keys (RG4).
+// This file makes new writes wait for the holds on their keys (RG4), and before that for credit (QU9).
 
 func (s *Server) holds() *holds.Table { return s.lockMonitor.Holds() }
 
@@ -35,21 +36,24 @@ func (s *Server) startAfterHolds(b *writeBatch, writes []int32, in requestBatch)
 	b.holder = b.coordinated && s.holds().Has(t.GetHold())
 	b.inFlight.Optimistic, b.inFlight.Owner = b.coordinated && t.GetOptimistic(), in.owner
 	redeems := len(writes) == 1 && t.GetReservation() != 0 && t.GetReserveUs() == 0 // a holder may be waiting for it
-	if b.holder || redeems {
+	b.credit = chargeFor(s.credits, b.group, b.write.Ops)
+	hasCredit := b.credit.TryTake()
+	if b.holder || redeems { // the writes that wait for it may have all the credit
 		s.holds().Enter(&b.inFlight, b.write.Ops)
 		b.start(t)
 		return
 	}
-	if s.holds().TryEnter(&b.inFlight, b.write.Ops) {
+	if hasCredit && s.holds().TryEnter(&b.inFlight, b.write.Ops) {
 		b.start(t)
 		return
 	}
-	b.held = true
+	b.held = hasCredit
+	b.lacksCredit = !hasCredit
 	if err := s.enterParked(b); err != nil {
 		b.done(nil, 0, err)
 		return
 	}
-	limit := holds.MaxHold
+	limit := holds.MaxHold + eviction.MaxWait
 	for _, index := range writes {
 		limit = min(limit, time.Until(in.deadline(in.ops[index]))/2)
 	}
@@ -59,9 +63,15 @@ func (s *Server) startAfterHolds(b *writeBatch, writes []int32, in requestBatch)
 
 func (s *Server) awaitHolds(b *writeBatch, t *kvv1.Txn, limit time.Duration) {
 	defer s.leaveParked()
-	b.holdWait = s.holds().Await(&b.inFlight, b.write.Ops, limit)
+	if b.lacksCredit { // first, because a hold has to wait for the writes that have passed it
+		began := time.Now()
+		b.credit.Take(s.life, limit)
+		limit -= time.Since(began)
+	}
+	b.holdWait = s.holds().Await(&b.inFlight, b.write.Ops, min(limit, holds.MaxHold))
 	s.heldWrites.Delete(b)
 	s.unpark(b)
 	b.held = false
+	b.lacksCredit = false
 	b.start(t)
 }

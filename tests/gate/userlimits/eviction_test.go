@@ -194,6 +194,33 @@ func TestAFullReadThroughCacheKeepsStoringLoadsAndMarks(t *testing.T) {
 	})
 }
 
+func TestRG4_AConsistentCountStartsWhileWritersWaitForEviction(t *testing.T) {
+	withCluster(t, nodetest.Options{Shards: 3, Latency: 5 * time.Millisecond}, func(t *testing.T, c *cluster) {
+		kv := c.client("app")
+		c.must(c.SetEvictingQuota(t.Context(), 0, "a/", cacheLimit/5)) // each write takes all of a credit
+		var counted atomic.Bool
+		var writing sync.WaitGroup
+		writing.Go(func() {
+			inParallel(100*overflow, func(i int) {
+				if !counted.Load() {
+					c.put(kv, fmt.Sprint("a/", i), forAnHour)
+				}
+			})
+		})
+		for range 3 {
+			time.Sleep(2 * time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := kv.Count(ctx, client.Prefix("a/"))
+			cancel()
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		counted.Store(true)
+		writing.Wait()
+	})
+}
+
 func TestEvictionBeginsNearTheLimitWithTheKeysThatExpireSoonest(t *testing.T) {
 	withCluster(t, nodetest.Options{Nodes: 1, Shards: 4}, func(t *testing.T, c *cluster) {
 		kv := c.client("app")
