@@ -160,9 +160,13 @@ func moreTrusted(a, b measured) int {
 func totalOf(quota uint64, shards [][]measured) (t total) {
 	counted := 0
 	for _, replicas := range shards {
+		first := replicas[0]
+		if first.Leads && first.evictions[quota] != nil { // Another's figure may not fall when the leader evicts.
+			replicas = replicas[:1]
+		}
 		bytes, complete := usageIn(quota, replicas)
 		t.bytes += bytes
-		if first := replicas[0]; first.Leads && first.evictions[quota].GetExhausted() {
+		if first.Leads && first.evictions[quota].GetExhausted() {
 			t.exhausted += bytes
 		}
 		if complete {

@@ -38,7 +38,7 @@ func (s *Service) round(ctx context.Context, urgent bool) (pause time.Duration) 
 	pause = evictEvery
 	for _, u := range s.Usage() {
 		spending, evicts := spent[u.Scope]
-		if evicts && s.evict(ctx, u, spending) {
+		if evicts && u.Evict && s.evict(ctx, u, spending) {
 			pause = backlogPause
 		}
 	}
@@ -56,7 +56,9 @@ func (s *Service) evict(ctx context.Context, u Usage, spending eviction.Spending
 
 	// QU9: writers continue if the usage is within the limit, or has not grown here, or waiting cannot help.
 	hasRoom := u.total.bytes <= u.Limit+evicted.Bytes
-	if hasRoom || evicted.Bytes >= spending.Bytes || u.NothingToEvict {
+	s.evictedBytes[u.Scope] += evicted.Bytes
+	if hasRoom || s.evictedBytes[u.Scope] >= spending.Bytes || u.NothingToEvict {
+		delete(s.evictedBytes, u.Scope)
 		spending.Renew()
 		return evicted.More
 	}

@@ -53,17 +53,22 @@ type Service struct {
 	setting   string // that the ledger's table is from
 	ledger    ledger
 	collector collector
-	collects  bool // the last exchange was with this node itself
+	partner   shardmap.NodeID // of the last exchange, which is this node itself if it collects
 	refusing  map[prefixquota.Scope]bool
 	nodes     int // that share the credits
 
 	evictions   map[uint64]*peerv1.Evictions // by the ID of each evicting quota; the values are immutable
 	evictedKeys uint64                       // under all quotas
+
+	evictedBytes map[prefixquota.Scope]uint64 // since each credit was renewed; only Run uses it
 }
 
 // New returns a service, which the caller runs.
 func New(o Options) *Service {
-	return &Service{opts: o, begun: make(chan struct{}, 1), evictions: make(map[uint64]*peerv1.Evictions)}
+	return &Service{
+		opts: o, begun: make(chan struct{}, 1),
+		evictions: make(map[uint64]*peerv1.Evictions), evictedBytes: make(map[prefixquota.Scope]uint64),
+	}
 }
 
 // Run measures and enforces the quotas until ctx ends.
@@ -159,13 +164,13 @@ func (s *Service) exchange(ctx context.Context) {
 	s.mu.Lock()
 	report.Evictions = maps.Clone(s.evictions)
 	s.mu.Unlock()
-	received := s.askEarlierNodes(ctx, report)
+	received, partner := s.askEarlierNodes(ctx, report)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	s.collector.expire(now)
-	s.collects = received == nil
-	if s.collects {
+	s.partner = partner
+	if partner == s.opts.Self {
 		s.collector.add(report, now)
 		received = s.collector.addUp(now)
 	}
@@ -173,8 +178,8 @@ func (s *Service) exchange(ctx context.Context) {
 	s.enforceLocked()
 }
 
-// askEarlierNodes returns nil if no node that precedes this one in the map has answered.
-func (s *Service) askEarlierNodes(ctx context.Context, report *peerv1.ExchangeUsageRequest) totals {
+// askEarlierNodes returns the totals and who has sent them, or this node if none before it in the map answers.
+func (s *Service) askEarlierNodes(ctx context.Context, report *peerv1.ExchangeUsageRequest) (totals, shardmap.NodeID) {
 	attempts := 0
 	for _, node := range s.opts.Map().Nodes() {
 		if node.ID == s.opts.Self || attempts == maxAttempts {
@@ -192,16 +197,24 @@ func (s *Service) askEarlierNodes(ctx context.Context, report *peerv1.ExchangeUs
 		for _, t := range resp.GetTotals() {
 			received[t.GetQuota()] = total{bytes: t.GetUsedBytes(), complete: !t.GetIncomplete(), exhausted: t.GetExhaustedBytes(), evicted: t.GetEvictedKeys()}
 		}
-		return received
+		return received, node.ID
 	}
-	return nil
+	return nil, s.opts.Self
 }
 
 // ExchangeUsage implements peerv1.QuotaUsageServer. A node that is not the collector passes on what it has
 // last received, for a caller that cannot reach the collector.
-func (s *Service) ExchangeUsage(_ context.Context, req *peerv1.ExchangeUsageRequest) (*peerv1.ExchangeUsageResponse, error) {
+func (s *Service) ExchangeUsage(ctx context.Context, req *peerv1.ExchangeUsageRequest) (*peerv1.ExchangeUsageResponse, error) {
 	if !wellFormed(req) {
 		return nil, kverr.New(kverr.Invalid, "the quota usage that node %.8s has reported is malformed", req.GetNodeId())
+	}
+	s.mu.Lock()
+	partner := s.partner
+	s.mu.Unlock()
+	// A node that evicts needs totals that include its report. On others, it would evict the same surplus
+	// again and again (QU9). Partners come earlier in the map, so the request cannot go in a circle.
+	if len(req.GetEvictions()) > 0 && partner != "" && partner != s.opts.Self {
+		return s.opts.Peer(partner).ExchangeUsage(ctx, req)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,7 +224,7 @@ func (s *Service) ExchangeUsage(_ context.Context, req *peerv1.ExchangeUsageRequ
 	now := time.Now()
 	s.collector.add(req, now)
 	known := s.ledger.totals
-	if s.collects {
+	if partner == s.opts.Self {
 		known = s.collector.addUp(now)
 	}
 	resp := new(peerv1.ExchangeUsageResponse)
