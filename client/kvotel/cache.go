@@ -25,14 +25,16 @@ var cacheCounters = []struct {
 	{"discarded", "{key}", "Loaded values that an invalidation overtook.", "", func(s readthrough.Stats) uint64 { return s.Discarded }},
 	{"fallbacks", "{call}", "Loads because the cluster was unavailable.", "", func(s readthrough.Stats) uint64 { return s.Fallbacks }},
 	{"stale", "{key}", "Expired values that were returned.", "", func(s readthrough.Stats) uint64 { return s.Stale }},
+	{"changes", "{call}", "Changes of the origin.", "", func(s readthrough.Stats) uint64 { return s.Changes }},
+	{"changes_in_doubt", "{call}", "Changes that may still commit.", "", func(s readthrough.Stats) uint64 { return s.InDoubt }},
 }
 
 const readsDescription = "Keys that were read, by where their answer came from."
 
 // ObserveCache exports the [readthrough.Stats] of a cache as the counters ringfort.cache.reads, mismatches,
-// loads, load_errors, discarded, fallbacks and stale. Each has the attribute ringfort.cache.name, and reads
-// has ringfort.cache.result, which is "memory_hit", "cluster_hit" or "miss". The totals are read when
-// metrics are collected, so they cost a hit nothing. Unregister the result when you close the cache.
+// loads, load_errors, discarded, fallbacks, stale, changes and changes_in_doubt. Each has the attribute
+// ringfort.cache.name, and reads has ringfort.cache.result, which is "memory_hit", "cluster_hit" or "miss".
+// The totals are read when metrics are collected. Unregister the result when you close the cache.
 func ObserveCache[K comparable, V any](metrics metric.MeterProvider, name string, cache *readthrough.CacheOf[K, V]) (metric.Registration, error) {
 	meter := metrics.Meter(scope)
 	var counters []metric.Int64ObservableCounter

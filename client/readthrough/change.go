@@ -25,7 +25,8 @@ const (
 //
 // Once Change has returned nil, no new read in any process returns an old value, unless MaxStale allows
 // it. If the process dies, or change fails or panics, a commit may still be on its way. The keys are
-// then cached for only [ConfigOf.InDoubtTTL] at a time, until [InDoubtPeriod] has passed.
+// then cached for only [ConfigOf.InDoubtTTL] at a time, until [InDoubtPeriod] has passed. An
+// error that rules out such a commit avoids that; see [Rejected].
 //
 // If the keys cannot be marked, Change returns the client's error and does not call change. It returns
 // an error of change as it is. If the keys cannot be invalidated, the error also matches [ErrUnconfirmed].
@@ -74,12 +75,13 @@ func (c *CacheOf[K, V]) change(ctx context.Context, keys []K, run func() (*resul
 			inParallel(len(ch.marks), func(i int) { _, _ = ch.marks[i].update(ctx) })
 		}
 	})
-	succeeded := false
+	settled := false
 	defer func() { // also after a panic
 		stopRenewing()
-		if !succeeded {
+		if !settled {
+			c.counters.inDoubt.Add(1)
 			ch.doubtFrom = c.client.ShardTime()
-			if ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+			if ctx.Err() != nil || isCancellation(err) {
 				ch.doubtFrom = ch.doubtFrom.Add(cancelGrace)
 			}
 		}
@@ -87,14 +89,15 @@ func (c *CacheOf[K, V]) change(ctx context.Context, keys []K, run func() (*resul
 			err = errors.Join(err, fmt.Errorf("readthrough: %w: %w", ErrUnconfirmed, failure))
 		}
 	}()
+	c.counters.changes.Add(1)
 	ch.stored, err = run()
-	succeeded = err == nil
+	settled = err == nil || isRejection(err) && !isCancellation(err)
 	return err
 }
 
 func (c *CacheOf[K, V]) beginChange(ctx context.Context, keys []K) (*change, error) {
 	if len(keys) > MaxChangeKeys {
-		return nil, fmt.Errorf("%w: it has %d keys, and the limit is %d; divide it, or call InvalidateAll after it", client.ErrTooLarge, len(keys), MaxChangeKeys)
+		return nil, fmt.Errorf("%w: it has %d keys, and the limit is %d; divide it into several changes", client.ErrTooLarge, len(keys), MaxChangeKeys)
 	}
 	if c.flights.closed() {
 		return nil, ErrClosed
@@ -141,7 +144,11 @@ func (c *CacheOf[K, V]) endMarks(ctx context.Context, ch *change) error {
 		if err != nil {
 			c.warn("a mark could not be removed, so its key will be cached only briefly", ch.keys[i], err)
 		}
-		if !deleted { // A plain delete works even without room in the cluster.
+		switch {
+		case deleted:
+		case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrTimeout):
+			errs[i] = err
+		default: // A plain delete works even without room in the cluster.
 			_, errs[i] = c.client.Delete(ctx, key)
 		}
 	})

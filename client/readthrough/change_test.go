@@ -2,7 +2,9 @@ package readthrough_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -204,6 +206,34 @@ func TestRT11_AFailedChangeMayStillCommit(t *testing.T) {
 				p.want("new", loadTime)
 				p.wantInDoubt()
 			})
+		})
+	}
+}
+
+type sqlState string
+
+func (s sqlState) Error() string    { return string(s) }
+func (s sqlState) SQLState() string { return string(s) }
+
+func TestRT11_OnlyAnAnswerOfTheOriginRulesOutALateCommit(t *testing.T) {
+	for failure, wantInDoubt := range map[error]uint64{
+		readthrough.ErrNotFound:                      0,
+		fmt.Errorf("update: %w", sql.ErrNoRows):      0,
+		sqlState("23505"):                            0,
+		sqlState("22P02"):                            0,
+		readthrough.Rejected(errOrigin):              0,
+		sqlState("08006"):                            1, // the connection has failed
+		sqlState("40003"):                            1, // the outcome is unknown
+		errors.Join(context.Canceled, sql.ErrNoRows): 1,
+	} {
+		inWritersWorld(t, func(w *world) {
+			p := w.start()
+			_, err := p.ChangeAndStore(w.Context(), "k", func(context.Context) (string, error) { return "", failure })
+			marks, countErr := p.client.Count(w.Context(), client.Prefix(prefix))
+			w.must(countErr)
+			if stats := p.Stats(); err != failure || marks != wantInDoubt || stats.InDoubt != wantInDoubt || stats.Changes != 1 {
+				w.Errorf("%v: got %v, %d keys and %+v", failure, err, marks, stats)
+			}
 		})
 	}
 }

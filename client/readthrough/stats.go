@@ -19,12 +19,16 @@ type Stats struct {
 	Discarded  uint64 // results that were not stored, because their key was invalidated or their claim had expired
 	Fallbacks  uint64 // loads because the cluster was unavailable
 	Stale      uint64 // expired values that were returned because of StaleIfError
+
+	Changes uint64 // calls of the function of a change
+	InDoubt uint64 // those of them that have left their keys in doubt
 }
 
 type counters struct {
 	memoryHits                                     readcache.Counter
 	clusterHits, misses, mismatches                atomic.Uint64
 	loads, loadErrors, discarded, fallbacks, stale atomic.Uint64
+	changes, inDoubt                               atomic.Uint64
 }
 
 // Stats returns the totals since the cache was created.
@@ -33,6 +37,6 @@ func (c *CacheOf[K, V]) Stats() Stats {
 	return Stats{
 		MemoryHits: n.memoryHits.Load(), ClusterHits: n.clusterHits.Load(), Misses: n.misses.Load(), Mismatches: n.mismatches.Load(),
 		Loads: n.loads.Load(), LoadErrors: n.loadErrors.Load(), Discarded: n.discarded.Load(),
-		Fallbacks: n.fallbacks.Load(), Stale: n.stale.Load(),
+		Fallbacks: n.fallbacks.Load(), Stale: n.stale.Load(), Changes: n.changes.Load(), InDoubt: n.inDoubt.Load(),
 	}
 }

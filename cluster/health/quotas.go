@@ -67,7 +67,7 @@ func (s *Report) quotaProblems() (all []Problem) {
 	}
 	hint := "kvctl quota list shows the prefixes; delete keys, or raise the limit (docs/operate/quotas.md)"
 	if n := s.quotas.GetNothingToEvict(); n > 0 {
-		hint = count(n) + " unable to evict, because the remaining keys have no TTL or are locks; " + hint
+		hint = count(n) + " unable to evict, because the remaining keys have no TTL, or are locks or the marks of a read-through cache; " + hint
 	}
 	if n := s.quotas.GetExceeded(); n > 0 {
 		all = append(all, Problem{Code: QuotaExceeded, What: fmt.Sprintf("%s exceeded, so writes that add data there are refused", count(n)), Hint: hint})

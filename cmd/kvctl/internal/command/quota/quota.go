@@ -167,7 +167,7 @@ without a quorum. It needs the permission to grant. STATE is one of:
   nearly full       it is between that and the limit
   exceeded          writes that add data are refused
   evicts            the quota makes room when it has to, so any usage is normal
-  nothing to evict  it should, but the remaining keys have no TTL or are locks
+  nothing to evict  it should, but the remaining keys have no TTL, or are locks or marks of a cache
   measuring         some keys have not been counted yet, so the usage may be too low
 
 -o json prints quotas. Each has database, prefix (or prefix_base64), limit_bytes, used_bytes,
