@@ -182,6 +182,20 @@ func TestRT11_ALateCallerDoesNotShareASlowLoadOfAKeyInDoubt(t *testing.T) {
 	}
 }
 
+func TestRT11_AnAbsenceThatIsStoredLateAnswersNoLateCaller(t *testing.T) {
+	inWritersWorld(t, func(w *world) {
+		w.cfg.InDoubtTTL = time.Second
+		p := w.start()
+		_ = p.beginChange(w.Context())(errOrigin)
+		w.value.Store("absent")
+		p.expect(readthrough.ErrNotFound, time.Minute)
+		w.value.Store("new")
+		w.server.Delay(kvtest.Match{Kind: kvtest.Txn, Key: prefix + "k"}, 1500*time.Millisecond)
+		time.Sleep(w.cfg.InDoubtTTL + loadTime)
+		w.start().want("new", time.Minute)
+	})
+}
+
 func TestRT11_AFailedChangeMayStillCommit(t *testing.T) {
 	for name, change := range map[string]func(context.Context) error{
 		"error": func(context.Context) error { return errOrigin },

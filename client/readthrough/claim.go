@@ -73,6 +73,9 @@ func (c *CacheOf[K, V]) claim(ctx context.Context, f *flight, id string) (*claim
 	return own, nil
 }
 
+// shardTime precedes the load, so no delay of this process or its requests extends a TTL that counts from it.
+func (c *claim) shardTime() time.Time { return time.UnixMicro(int64(c.version)) }
+
 func (c *claim) value(awaited []string) []byte { return []byte(claimStart + claimData(c.id, awaited)) }
 
 // isHeld compares only the ID of a claim that was renewed, since renewals change the list after it.

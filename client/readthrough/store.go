@@ -73,9 +73,10 @@ func (c *CacheOf[K, V]) jitterOf(version uint64, key string) float64 {
 // while it is live, and otherwise only briefly, since a commit may still arrive (RT11).
 func (c *CacheOf[K, V]) storeResult(ctx context.Context, f *flight, r result) (current bool, err error) {
 	key := c.cfg.Prefix + f.key
-	switch left := c.timeLeftInDoubt(f); {
-	case r.kind == kindNotFound && r.ttl == 0 && left >= minTTL:
-		return c.storeUnchecked(ctx, f, client.OpPut(key, []byte(nothingStart+claimData(f.claim.id, nil)), client.WithTTL(min(left, minClaimTTL))))
+	switch {
+	case r.kind == kindNotFound && r.ttl == 0 && f.claim.version != 0:
+		expires := f.claim.shardTime().Add(min(time.Since(f.claim.began)+minClaimTTL, c.cfg.InDoubtTTL))
+		return c.storeUnchecked(ctx, f, client.OpPut(key, []byte(nothingStart+claimData(f.claim.id, nil)), expiringAt(expires)))
 	case r.ttl <= 0:
 		return c.storeUnchecked(ctx, f, client.OpDelete(key))
 	}
@@ -96,8 +97,7 @@ func (c *CacheOf[K, V]) storeResult(ctx context.Context, f *flight, r result) (c
 	if f.claim.version == 0 { // Without a claim, nothing says when the load began.
 		return c.storeUnchecked(ctx, f, client.OpDelete(key))
 	}
-	// The claim's version is a shard time before the load, so no delay of this process can extend the TTL.
-	expires := time.UnixMicro(int64(f.claim.version)).Add(min(r.ttl, c.cfg.InDoubtTTL))
+	expires := f.claim.shardTime().Add(min(r.ttl, c.cfg.InDoubtTTL))
 	if r.other != nil && r.other.expires.Before(expires) { // Its bound must not depend on a reader's clock.
 		expires = r.other.expires
 	}
