@@ -138,7 +138,7 @@ func (k *worker) complete(p writePlan) (_ writePlan, rows int) {
 		rows += k.rng.IntN(3)
 		p.deletes = k.rng.IntN(5) == 0
 	}
-	p.heedsCancel = k.rng.IntN(2) == 0
+	p.heedsCancel = k.rng.IntN(2) == 0 || p.step == afterCommit
 	p.event = 1 + k.rng.Int32N(2)
 	if p.way.marks() {
 		p.event = 1 + k.rng.Int32N(int32(2*rows))
