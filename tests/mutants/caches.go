@@ -191,7 +191,7 @@ var caches = []Mutant{
 	{
 		Name:  "failed-change-removes-its-mark",
 		Bug:   "A change whose function has failed removes its mark, although its commit may still arrive (RT11).",
-		Edits: []Edit{{File: "client/readthrough/change.go", Old: "if !succeeded {", New: "if !succeeded && false {"}},
+		Edits: []Edit{{File: "client/readthrough/change.go", Old: "if !settled {", New: "if !settled && false {"}},
 		Suite: []string{"origin"},
 	},
 	{
