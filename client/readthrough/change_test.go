@@ -133,7 +133,7 @@ func TestRT11_ACommitAfterItsWritersDeathIsSoonSeen(t *testing.T) {
 				meanwhile(p)
 				p.wantInDoubt()
 				if name == "50 minutes" {
-					time.Sleep(readthrough.InDoubtPeriod - 50*time.Minute)
+					time.Sleep(15 * time.Minute)
 					p.wantCached("late")
 				}
 				if err := end(nil); !errors.Is(err, readthrough.ErrUnconfirmed) {

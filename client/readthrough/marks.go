@@ -25,6 +25,8 @@ import (
 const (
 	// InDoubtPeriod is how long a commit may take to arrive after its writer has died or has given up.
 	InDoubtPeriod = time.Hour
+	// markLife is longer, because a load that began before the last such commit must still find the mark.
+	markLife = InDoubtPeriod + 5*time.Minute
 	// markTTL is how long a mark is live after its last renewal.
 	markTTL = 5 * time.Second
 	// maxSwapPause limits the pause of a writer whose mark others keep changing.
@@ -157,7 +159,7 @@ func (m *mark) wanted() writers {
 			next[id] = until
 		}
 	}
-	if doubt > now.Add(-InDoubtPeriod).UnixMicro() {
+	if doubt > now.Add(-markLife).UnixMicro() {
 		next[inDoubt] = doubt
 	}
 	if m.running > 0 {
@@ -213,7 +215,7 @@ func (m *mark) swap(ctx context.Context, next writers, then, otherwise []client.
 	c := m.owner.client
 	write := client.OpDelete(m.key)
 	if len(next) > 0 {
-		ttl := max(next.liveUntil().Add(InDoubtPeriod).Sub(c.ShardTime()), minTTL)
+		ttl := max(next.liveUntil().Add(markLife).Sub(c.ShardTime()), minTTL)
 		write = client.OpPut(m.key, next.bytes(), client.WithTTL(ttl))
 	}
 	if m.version == 0 && len(then) == 0 { // Somebody has deleted the mark, so a load may have missed it.
