@@ -42,6 +42,7 @@ func (c *CacheOf[K, V]) lookUp(ctx context.Context, lookups []*lookup) {
 		l := valid[i]
 		l.entry, l.err = entryOf(&r.Item, r.Err, c.codec.Shape())
 		c.countRead(l, r.Item.Served.By)
+		c.reportRefusedLease(r.Item.Served.Lease)
 	}
 	if !slices.ContainsFunc(valid, func(l *lookup) bool { return l.err != nil }) && slices.ContainsFunc(valid, (*lookup).isAbsent) {
 		c.missTime.Store(int64(time.Since(began)))

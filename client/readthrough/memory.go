@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 	"unsafe"
 
@@ -20,6 +21,7 @@ type memory[V any] struct {
 	owner readcache.Owner
 	// handOut gives a caller its value from the kept one. If it is nil, every hit decodes.
 	handOut func(V) V
+	refused sync.Once // reports a refused lease
 }
 
 // answer is a decoded entry.
@@ -47,6 +49,16 @@ func (c *CacheOf[K, V]) newMemory() (*memory[V], error) {
 			"prefix", c.cfg.Prefix, "ttl", c.cfg.TTL, "margin", cacheview.LeaseMargin)
 	}
 	return m, nil
+}
+
+// reportRefusedLease warns once if only an operator can make the nodes grant leases.
+func (c *CacheOf[K, V]) reportRefusedLease(r client.LeaseResult) {
+	if r == client.LeaseDenied || r == client.LeaseTooManyPrefixes {
+		c.memory.refused.Do(func() {
+			c.cfg.Logger.Warn("readthrough: reads do not hit in memory, because a node refuses leases; "+
+				"the user needs the lease permission, and all clients together may lease 16 prefixes", "prefix", c.cfg.Prefix, "reason", r)
+		})
+	}
 }
 
 // fromMemory answers a read without the client's request path, and counts the hit. The kind is kindValue,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -184,6 +185,26 @@ func TestStatsCountEachKeyOnce(t *testing.T) {
 		w.value.Store("fail")
 		if err := p.Warm(w.Context(), []string{"k", "third"}); !errors.Is(err, errOrigin) {
 			w.Errorf("Warm returns %v", err)
+		}
+	})
+}
+
+func TestARefusedLeaseIsReportedOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var prefixes []string
+		for _, n := range numbers(16) {
+			prefixes = append(prefixes, n+"/")
+		}
+		other := w.server.Client(client.WithCache(1<<20), client.WithLeases(prefixes...))
+		for _, taken := range prefixes {
+			_, _ = other.Get(w.Context(), taken+"{"+prefix+"k}") // in the shard of the cache's key
+		}
+		p := w.start()
+		for range 5 {
+			p.want("old", loadTime)
+		}
+		if log := w.log.String(); strings.Count(log, "too_many_prefixes") != 1 {
+			w.Errorf("the log is %q", log)
 		}
 	})
 }
