@@ -285,8 +285,12 @@ func TestMemtablesLeaveTheBlocksTheirCache(t *testing.T) {
 		}
 		misses := func() int64 {
 			before := g.Engine().State().Metrics().BlockCache.Misses
-			for key, value := range stored {
-				storetest.MustGet(t, g, key, value)
+			for key := range stored { // not through the group, whose row cache would answer some
+				_, value, err := g.Engine().State().Get(state.DataKey(nil, shardmap.SlotOf([]byte(key)), []byte(key)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				_ = value.Close()
 			}
 			return g.Engine().State().Metrics().BlockCache.Misses - before
 		}
